@@ -4,6 +4,7 @@
 import {
   type ArchivesOfNode,
   archiveRoutes,
+  audienceOf,
   type BackupState,
   ContinuousBackup,
   EntryHold,
@@ -26,6 +27,7 @@ import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { isBrokerNode } from '#base/node-kind'
 import type { Ports } from '#base/port/ports'
+import type { TenantTable } from '#broker'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { GroupRoutes } from '#contract/client/cluster/group-routes'
 import type { RpcClient, RpcServer } from '#contract/client/cluster/rpc'
@@ -67,6 +69,7 @@ interface BackupServices {
   readonly nodes: ClusterQueries
   readonly splits: SplitExclusion
   readonly state: BackupState
+  readonly tenants: TenantTable
 }
 
 /**
@@ -79,7 +82,7 @@ export function composeBackups(
   services: BackupServices,
   cluster: BackupCluster | undefined,
 ): BackupComponents {
-  const { host, meta, engine, archives, nodes, splits, state } = services
+  const { host, meta, engine, archives, nodes, splits, state, tenants } = services
   const exporter = new GroupExporter(ports, config.nodeId, host, groupLayout(ports.kv, config.nodeId, engine))
   const exportPorts = { ...ports, random: ports.random.stream('exports') }
   const exports = cluster ? [exporter, new ExportService(exportPorts, cluster.server, exporter)] : []
@@ -111,11 +114,18 @@ export function composeBackups(
   })
   // A node that waits for a quorum has not read the metadata yet.
   const clusterVersion = (): number => Math.max(VERSION_FLOOR, meta.compatibility.clusterVersion, cluster?.guard?.peers.clusterVersion ?? 0)
+  let { backup } = config
+  const reload = (next: Config): void => {
+    backup = next.backup
+  }
+  const isUsedByCluster = (archive: string): boolean => archive === backup.archive || archiving.isNamedByDefaultTenant(archive)
   const snapshots = new Snapshots({ ...ports, random: ports.random.stream('snapshots'), logger: ports.logger.scope('archive') }, writable, {
     about: aboutNode(config),
     isWriter: () => host.isLeader(GROUP.log) && !restoration.isReadOnly,
     owner: () => archiving.owner(),
     mayDelete: (archive) => archiving.writer.mayDelete(archive),
+    audienceOf: (archive) => audienceOf({ tenants, isUsedByCluster }, archive),
+    audiencesUpToDate: () => tenants.upToDate(),
     seriesMark: (archive) => marks.of(archive),
     records: () => collector.records('tables'),
     stateVersion: () => versions.current(),
@@ -165,7 +175,14 @@ export function composeBackups(
       hold,
       snapshots,
       continuous,
-      { name: 'backups', start, reportAlarms, warnings: () => [...paused(), ...archiving.origins.warnings()], stop: async () => {} },
+      {
+        name: 'backups',
+        start,
+        reload,
+        reportAlarms,
+        warnings: () => [...paused(), ...archiving.origins.warnings()],
+        stop: async () => {},
+      },
     ],
     routes: [
       ...backupsOf(ports, config, host, engine, () => isStarted, collecting),

@@ -198,7 +198,7 @@ export function composeMember(
   const backups = composeBackups(
     ports,
     config,
-    { host, meta: service, engine, archives: stores.archives, nodes, splits, state: backupState },
+    { host, meta: service, engine, archives: stores.archives, nodes, splits, state: backupState, tenants },
     backupLinks,
   )
   const advisor = composeSplitAdvisor(ports, config, view, placement.profiles, { host, metaGroups, engine, splits, nodes })

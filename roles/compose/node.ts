@@ -158,7 +158,7 @@ function composeStandalone(...given: Parameters<typeof composeData>): readonly C
     secrets,
   }
   const splits = composeSplits(ports, meta, engine, nodes, tenants)
-  const backups = composeBackups(ports, config, { host, meta, engine, archives, nodes, splits, state: backupState }, undefined)
+  const backups = composeBackups(ports, config, { host, meta, engine, archives, nodes, splits, state: backupState, tenants }, undefined)
   const watched = { ...adminView, components: [restored, time, ...messaging.components, ...backups.components] }
   const health = composeHealth(ports, config, alarms, nodes, watched, host)
   const upgrade = composeUpgrade(ports, config, view, meta, nodes, () => true)

@@ -36,6 +36,7 @@ export type { Inventory } from './inventory.ts'
 export { closedLogFiles, dedicatedLogDirectories, logDirectories, removeDirectory } from './log-files.ts'
 export { QueueBarrier } from './queue-barrier.ts'
 export { fillEmpty, RESTORED_LOGS_FILE, refuseUnfinished, removeRestored, requireEmpty } from './restore.ts'
+export { audienceOf } from './snapshot/archive-audience.ts'
 export {
   chooseCluster,
   describeCluster,

@@ -90,5 +90,13 @@ function archiveOf(row: ArchiveRow, store: ArchiveStore): Entry['archive'] {
   const { name, packBytes, packAge, maxAge, deleteAfter, snapshotInterval, flushBytes } = { ...ARCHIVE_DEFAULTS, ...row }
   const flushIntervalMs = row.flushInterval ?? defaultFlushIntervalMs(row.type)
   const limits = { packBytes, packAgeMs: packAge, maxAgeMs: maxAge, deleteAfterMs: deleteAfter, snapshotIntervalMs: snapshotInterval }
-  return { name, store, ...limits, flushBytes, flushIntervalMs, ...(row.encryption !== undefined && { isEncrypted: true }) }
+  return {
+    name,
+    store,
+    ...limits,
+    flushBytes,
+    flushIntervalMs,
+    ...(Number.isFinite(row.snapshotInterval) && { requestsSnapshots: true }),
+    ...(row.encryption !== undefined && { isEncrypted: true }),
+  }
 }

@@ -14,6 +14,7 @@ import type { Archive, Archives } from '#contract/client/pack-store'
 import { type BackupHead, type BackupRecord, BackupWriter, decodePairs } from '../backup-format.ts'
 import type { Inventory } from '../inventory.ts'
 import { RetriedJob } from '../retried-job.ts'
+import type { ArchiveAudience } from './archive-audience.ts'
 import {
   bytesOf,
   formatSnapshotName,
@@ -33,6 +34,10 @@ export interface SnapshotSource {
   owner(): Promise<string>
   /** False while another cluster writes under the same prefix, whose snapshots would be deleted. */
   mayDelete(archive: Archive): Promise<boolean>
+  /** Only the archives of the 'cluster' get snapshots. */
+  audienceOf(archive: Archive): ArchiveAudience
+  /** Resolves when `audienceOf` reflects all that was committed before the call. Rejects with a retriable code. */
+  audiencesUpToDate(): Promise<void>
   /** Changes when a log starts a series in the archive. Undefined while the archive has no series. */
   seriesMark(archive: string): number | undefined
   /** The metadata and log tables, including everything committed before the first record is requested. */
@@ -74,6 +79,8 @@ const GAP_DURATION_FACTOR = 20
 const RETRY_BACKOFF = { initialMs: 2_000, maxMs: 300_000 }
 const UNENCRYPTED =
   'snapshots hold password hashes and retained messages, and the node does not encrypt them; restrict access to the archive, and encrypt its storage'
+const NO_TARGET =
+  'no archive gets snapshots, which a restore from archives needs: they have the metadata of all tenants, so set snapshot_interval in an [[archive]] table whose store no tenant can read'
 
 export class Snapshots implements Component {
   readonly name = 'snapshots'
@@ -84,6 +91,8 @@ export class Snapshots implements Component {
   readonly #progress = new Map<string, Progress>()
   /** By archive, so a slow archive blocks no other. A job outlives its progress, because an attempt may still be running. */
   readonly #jobs = new Map<string, RetriedJob>()
+  /** Tenants have packs in archives of their own, and no other archive may get the snapshots that would restore them. */
+  #lacksTarget = false
   #isStopping = false
 
   constructor(ports: SnapshotPorts, archives: Archives, source: SnapshotSource) {
@@ -109,14 +118,10 @@ export class Snapshots implements Component {
   }
 
   warnings(): readonly string[] {
-    return [...this.#progress].flatMap(
-      ([
-        name,
-        {
-          job: { failure },
-        },
-      ]) => (failure === undefined ? [] : [`no snapshot could be written to archive ${name}: ${failure.reason}`]),
+    const failures = [...this.#progress].flatMap(([name, { job }]) =>
+      job.failure === undefined ? [] : `no snapshot could be written to archive ${name}: ${job.failure.reason}`,
     )
+    return this.#lacksTarget ? [NO_TARGET, ...failures] : failures
   }
 
   /** Undefined on all nodes but the writer. */
@@ -126,11 +131,13 @@ export class Snapshots implements Component {
     return progress && { last: last && { currentAtMs: last.currentAtMs, bytes: bytesOf(last) }, failure: progress.job.failure?.reason }
   }
 
-  /** Writes a snapshot with all that was committed before the call to every archive. False when another node is the writer. Rejects with notReady when one could not be written. */
+  /** Writes a snapshot with all that was committed before the call to every archive of the cluster. False when another node is the writer. Rejects with notReady when one could not be written. */
   async writeNow(): Promise<boolean> {
     if (!this.#source.isWriter()) return false
+    const targets = this.#archivesOf('cluster')
+    if (targets.length === 0 && this.#archives.all().length > 0) throw new PlatformError(ERROR_CODES.notReady, NO_TARGET)
     const failures = await Promise.all(
-      this.#archives.all().map(async (archive) => {
+      targets.map(async (archive) => {
         const reason = await this.#jobOf(archive.name).run(() => this.#update(archive, this.#progressOf(archive), false))
         return reason === undefined ? [] : [`no snapshot could be written to archive ${archive.name}: ${reason}`]
       }),
@@ -140,7 +147,10 @@ export class Snapshots implements Component {
   }
 
   #poll(): void {
-    const archives = this.#source.isWriter() ? this.#archives.all() : []
+    const isWriter = this.#source.isWriter()
+    const archives = isWriter ? this.#archivesOf('cluster') : []
+    const restorable = isWriter ? this.#withheld().filter(({ snapshotIntervalMs }) => Number.isFinite(snapshotIntervalMs)) : []
+    this.#lacksTarget = archives.length === 0 && this.#markOf(restorable) !== undefined
     for (const [name, { job }] of this.#progress) {
       if (archives.some((archive) => archive.name === name)) continue
       this.#progress.delete(name)
@@ -150,12 +160,27 @@ export class Snapshots implements Component {
       const progress = this.#progressOf(archive)
       const { job } = progress
       if (!job.isReady) continue
-      const mark = this.#source.seriesMark(archive.name)
+      const mark = this.#markOf([archive, ...this.#withheld()])
       const isPaused = archive.snapshotIntervalMs === Number.POSITIVE_INFINITY || this.#source.splits.isSplitting
       if (mark === undefined || isPaused) job.failure = undefined
       else if (progress.known === undefined) void job.run(() => this.#list(archive, progress))
       else if (this.#isDue(archive, progress, mark)) void job.run(() => this.#update(archive, progress, true))
     }
+  }
+
+  #archivesOf(audience: ArchiveAudience): readonly Archive[] {
+    return this.#archives.all().filter((archive) => this.#source.audienceOf(archive) === audience)
+  }
+
+  /** The archives that get no snapshots. Their packs are restored by the snapshots in the others. */
+  #withheld(): readonly Archive[] {
+    return this.#archives.all().filter((archive) => this.#source.audienceOf(archive) !== 'cluster')
+  }
+
+  /** Undefined while none of the archives has a series. */
+  #markOf(archives: readonly Archive[]): number | undefined {
+    const marks = archives.flatMap(({ name }) => this.#source.seriesMark(name) ?? [])
+    return marks.length === 0 ? undefined : marks.reduce((sum, mark) => sum + mark)
   }
 
   /** A new series triggers an early snapshot, because its packs may belong to a log that no snapshot lists yet. */
@@ -201,7 +226,9 @@ export class Snapshots implements Component {
     const { clock, random, logger } = this.#ports
     const { store } = archive
     const startedMs = clock.monotonic()
-    const mark = this.#source.seriesMark(archive.name)
+    await this.#source.audiencesUpToDate()
+    if (this.#source.audienceOf(archive) !== 'cluster') throw new PlatformError(ERROR_CODES.notReady, 'it may now belong to a tenant')
+    const mark = this.#markOf([archive, ...this.#withheld()])
     const version = await this.#source.stateVersion()
     const unchanged = progress.unchanged?.version === version ? (progress.unchanged?.names ?? []) : []
     const earlier = await this.#list(archive, progress)
@@ -211,7 +238,7 @@ export class Snapshots implements Component {
     if (mayRenew && newest !== undefined && earlier.length === SNAPSHOTS_KEPT && earlier.every(isSame)) {
       progress.known = { last: await renewSnapshot(store, newest, Math.floor(clock.realtime())) }
       progress.mark = mark
-      return
+      return await this.#removeFromTenants()
     }
     const deletable = earlier.length > 0 && (await this.#source.mayDelete(archive)) ? earlier : []
     // Clean up first, so that repeated failures do not fill the archive.
@@ -230,13 +257,23 @@ export class Snapshots implements Component {
     progress.mark = mark
     progress.gapMs = Math.max(GAP_MS_MIN, GAP_DURATION_FACTOR * (clock.monotonic() - startedMs))
     logger.log('info', 'wrote a snapshot', { archive: archive.name, bytes: bytesOf(last) })
-    await this.#removeOld(archive, deletable)
+    await this.#tryRemoval(archive, async () => deletable.filter(({ isComplete }) => isComplete).slice(SNAPSHOTS_KEPT - 1))
+    await this.#removeFromTenants()
+  }
+
+  /** An archive may have got snapshots before it became a tenant's own. They go once another archive has a current one. */
+  async #removeFromTenants(): Promise<void> {
+    for (const archive of this.#archivesOf('tenant'))
+      await this.#tryRemoval(archive, async () => {
+        const stored = await listSnapshots(archive.store, await this.#source.owner())
+        return stored.length > 0 && (await this.#source.mayDelete(archive)) ? stored : []
+      })
   }
 
   /** A failure is not retried: the next snapshot removes the leftovers. */
-  async #removeOld({ name, store }: Archive, earlier: readonly StoredSnapshot[]): Promise<void> {
+  async #tryRemoval({ name, store }: Archive, select: () => Promise<readonly StoredSnapshot[]>): Promise<void> {
     try {
-      for (const snapshot of earlier.filter(({ isComplete }) => isComplete).slice(SNAPSHOTS_KEPT - 1)) await removeSnapshot(store, snapshot)
+      for (const snapshot of await select()) await removeSnapshot(store, snapshot)
     } catch (error) {
       if (!isPlatformError(error)) throw error
       this.#ports.logger.log('warn', 'old snapshots could not be removed', { archive: name, reason: error.message })

@@ -56,6 +56,8 @@ export interface Archive {
   readonly deleteAfterMs: number
   /** Time between two snapshots of the metadata; Infinity for none. */
   readonly snapshotIntervalMs: number
+  /** The configuration sets that interval, so the archive gets snapshots even if a tenant has it to itself. */
+  readonly requestsSnapshots?: boolean
   /** The store confirms that it has encrypted each object. */
   readonly isEncrypted?: boolean
 }

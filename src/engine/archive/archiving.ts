@@ -14,7 +14,7 @@ import type { LogId, Position } from '#contract/client/engine-client'
 import type { RecoveryPoints } from '#contract/client/kept-points'
 import type { Archives } from '#contract/client/pack-store'
 import { notWhileReadOnly, type Restoration } from '#contract/client/restoration'
-import type { TenantId } from '#contract/record/tenant'
+import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { type EpochKv, IntakeEpochs } from '../external/intake-epochs.ts'
 import { PackList } from '../log/archived/pack-list.ts'
@@ -253,6 +253,11 @@ export class Archiving {
   /** Append time of the oldest record in an archive; undefined when it has none. */
   oldestMs(archive: string): Promise<number | undefined> {
     return oldestIn(this.#context, archive)
+  }
+
+  /** Whether a topic setting of `default` names the archive. */
+  isNamedByDefaultTenant(archive: string): boolean {
+    return this.#plans.of({ tenant: DEFAULT_TENANT }).selections(undefined).has(archive)
   }
 
   /** A hash that changes when a local log adds or removes a series of topics in the archive. Undefined while the archive has no series. */

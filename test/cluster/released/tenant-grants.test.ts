@@ -11,7 +11,10 @@ import { buildReleased } from './program.ts'
 
 test("archives are granted only once the upgrade is finalized, and then take a tenant's earlier messages", async (context) => {
   const lake = temporaryDirectory(context)
-  const site = await Site.plan(context, stringify({ archive: [directoryArchive('lake', lake)], cluster: { finalize_after: 'never' } }))
+  const site = await Site.plan(
+    context,
+    stringify({ archive: [{ ...directoryArchive('lake', lake), snapshot_interval: '1h' }], cluster: { finalize_after: 'never' } }),
+  )
   const released = { executable: buildReleased(RELEASE_0_4_0).executable }
   const restart = async (options?: StartOptions): Promise<void> => {
     await site.process.stop()

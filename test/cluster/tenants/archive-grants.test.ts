@@ -26,6 +26,8 @@ const REFUSALS = [
 const noise = (label: string, bytes: number): string =>
   createHash('shake128', { outputLength: bytes }).update(label).digest('base64url').slice(0, bytes)
 
+const hasSnapshots = (archive: string): boolean => pathsIn(archive).some((name) => name.includes('/snapshots/'))
+
 interface Usage {
   readonly quotas: readonly { readonly name: string; readonly used: number; readonly refusals: number }[]
   readonly alarms: readonly { readonly message: string }[]
@@ -37,7 +39,7 @@ for (const nodes of [1, 3])
     const lake = `${parent}/secret-path`
     renameSync(temporaryDirectory(context), lake)
     const archive = [
-      { ...directoryArchive('lake', lake), pack_age: '1s', max_age: '30d' },
+      { ...directoryArchive('lake', lake), pack_age: '1s', max_age: '30d', snapshot_interval: '1h' },
       { ...directoryArchive('of-beta', other), max_age: '9d' },
     ]
     const settings = ['engine.retention.check_interval=1s', 'engine.archive_cache_bytes=0']
@@ -154,7 +156,8 @@ test("a tenant's archived and external topics", { timeout: 600_000 }, async (con
   for (const topic of ['plant', 'logs']) await site.publish(topic, UNPACKED, 'acme')
   await site.ctl('backup', `${scratch}/backup`)
 
-  await context.test('are restored from the archive alone, as far as they were packed', async (step) => {
+  await context.test('are restored from the archives alone, as far as they were packed, by a snapshot outside their own', async (step) => {
+    assert.deepEqual([hasSnapshots(lake), hasSnapshots(vault)], [false, true])
     const copy = await Site.plan(step, config)
     await copy.restore('ctl', 'archive', 'restore', '--trial')
     await copy.start()
@@ -183,4 +186,27 @@ test("a tenant's archived and external topics", { timeout: 600_000 }, async (con
     for (const topic of ['plant', 'logs']) await site.ctl('backups', 'rescue', '--topic', topic, '--tenant', 'acme')
     assert.deepEqual([await site.stored('$rescued/plant', 'acme'), await site.stored('$rescued/logs', 'acme')], [ALL, ALL])
   })
+})
+
+test("an archive that becomes a tenant's own gets no more snapshots, and loses the earlier ones to another archive", async (context) => {
+  const [lake, spare, vault] = [temporaryDirectory(context), temporaryDirectory(context), temporaryDirectory(context)]
+  const ofTenants = [{ ...directoryArchive('lake', lake), pack_age: '1s' }, directoryArchive('spare', spare)]
+  const site = await Site.start(context, stringify({ archive: ofTenants.slice(0, 1) }))
+  await site.pack()
+  await site.createTenant('acme')
+  await site.ctl('tenants', 'update', 'acme', 'archives=["lake"]')
+  await site.api.ask('PUT', '/topic-settings/plant?tenant=acme', { settings: ARCHIVED })
+  await site.publish('plant', numbered('packed'), 'acme')
+
+  await eventually(async () => assert.match(await site.warnings(), /no archive gets snapshots/))
+  await assert.rejects(site.ctl('archive', 'snapshot'), /no archive gets snapshots.*set snapshot_interval/)
+  assert.ok(hasSnapshots(lake))
+
+  await site.process.stop()
+  site.config = stringify({ archive: [...ofTenants, { ...directoryArchive('vault', vault), snapshot_interval: '1h' }] })
+  await site.start()
+  await until(() => hasSnapshots(vault) && !hasSnapshots(lake))
+  await site.pack()
+  assert.deepEqual([lake, spare].map(hasSnapshots), [false, false])
+  assert.doesNotMatch(await site.warnings(), /snapshots/)
 })

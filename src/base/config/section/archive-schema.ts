@@ -247,7 +247,7 @@ export const ARCHIVES = tables(
         min: '1s',
         max: '365d',
         never: true,
-        text: 'Interval between snapshots of sessions, retained messages and settings, from which a cluster can be restored. Default: 1h.',
+        text: 'Interval between snapshots of sessions, retained messages and settings, from which a cluster can be restored. Default: 1h, but none in an archive that one tenant has to itself.',
       }),
     ),
   },

@@ -9,6 +9,7 @@ import { THIS_RELEASE } from '#base/compatibility/releases'
 import type { KvPair } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
 import { encodePairs } from '../../../../src/backup/backup-format.ts'
+import { audienceOf } from '../../../../src/backup/snapshot/archive-audience.ts'
 import { listSnapshots, putSnapshot } from '../../../../src/backup/snapshot/stored-snapshots.ts'
 import { PART_BYTES } from '../../../../src/backup/stored-parts.ts'
 import { SimRandom } from '../../../sim/world/random.ts'
@@ -51,6 +52,8 @@ class Bucket {
         isWriter: () => state.isWriter,
         owner: async () => owner,
         mayDelete: async () => state.mayDelete,
+        audienceOf: () => 'cluster',
+        audiencesUpToDate: async () => {},
         seriesMark: () => state.mark,
         records: async function* () {
           for (const value of state.values)
@@ -274,4 +277,19 @@ test('the first snapshot warns of its secrets, unless the archive encrypts it', 
     await snapshots.writeNow()
     assert.equal(bucket.logged.filter((line) => line.includes('does not encrypt')).length, isEncrypted ? 0 : 1)
   }
+})
+
+test("an archive is the cluster's unless it may belong to one tenant", () => {
+  const all = [
+    { name: 'acme', knownArchives: ['shared', 'own', 'mixed'] },
+    { name: 'acme', knownArchives: ['own'] },
+    { name: 'beta', knownArchives: ['shared'] },
+  ]
+  const facts = { tenants: { isInUse: true, all: () => all }, isUsedByCluster: (name: string) => name === 'mixed' }
+  assert.deepEqual(
+    ['shared', 'mixed', 'own', 'unused'].map((name) => audienceOf(facts, { name })),
+    ['cluster', 'cluster', 'tenant', 'unassigned'],
+  )
+  assert.equal(audienceOf(facts, { name: 'own', requestsSnapshots: true }), 'cluster')
+  assert.equal(audienceOf({ ...facts, tenants: { isInUse: false, all: () => [] } }, { name: 'unused' }), 'cluster')
 })
