@@ -6,6 +6,7 @@
 //     | local head     | packs                     | local tail      |
 //
 // Only series and packs are replicated. The choice of the archive is the owner's, and is looked up in every round (D-4441).
+import { ARCHIVE_DEFAULTS } from '#base/config/section/archive-schema'
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { LogId, Position } from '#contract/client/engine-client'
@@ -14,7 +15,7 @@ import type { Pack } from '../../log/archived/pack.ts'
 import { PackList } from '../../log/archived/pack-list.ts'
 import type { Series } from '../../log/archived/series.ts'
 import { type BacklogRow, parseQueueTopic, queueTopic } from '../../log/state/queue-changes.ts'
-import type { StoredQueue } from '../../log/state/queue-table.ts'
+import { type StoredQueue, storedSizeOf } from '../../log/state/queue-table.ts'
 import type { Stripe } from '../../log/stripe.ts'
 import type { StripeMachine } from '../../log/stripe-machine.ts'
 import type { ArchiveContext } from '../archive-context.ts'
@@ -27,8 +28,6 @@ import { TopicSpan } from './topic-span.ts'
 const BACKLOG_PACKS_MIN = 4
 /** Without space for the local part of every backlog, packs may be this fraction of `pack_bytes`, and the local part shrinks with them. */
 const SHORTAGE_FRACTION = 1 / 16
-/** Stands for a message's headers and framing, which the queue table does not count. */
-const MESSAGE_OVERHEAD_BYTES = 256
 
 export interface QueuePolicies {
   /** Undefined if the queue has no archive, or its owner does not run. */
@@ -67,7 +66,7 @@ export class QueuePacking {
   readonly #tails = new WeakMap<Series, TopicSpan>()
   /** The end of each series' oldest pack, which saves a lookup until the consumers have passed it. */
   readonly #oldestEnds = new WeakMap<Series, Position>()
-  /** The archives that a log's backlogs named in its last round, and that this node lacks. */
+  /** The archives that a log's large backlogs named in its last round, and that this node lacks. */
   readonly #unknown = new WeakMap<Stripe, ReadonlySet<string>>()
 
   constructor(context: ArchiveContext, deps: QueuePackingDeps) {
@@ -124,7 +123,9 @@ export class QueuePacking {
     const { machine } = stripe
     const targets = new Map<string, Target>()
     const unknown = new Set<string>()
-    for (const queue of machine.tables.queues.queues.values())
+    // The default size stands in for the archives that this node lacks.
+    const packBytesMin = Math.min(ARCHIVE_DEFAULTS.packBytes, ...this.#context.archives.all().map(({ packBytes }) => packBytes))
+    for (const queue of machine.tables.queues.queuesLargerThan(BACKLOG_PACKS_MIN * SHORTAGE_FRACTION * packBytesMin))
       for (const backlog of queue.progress?.backlogs ?? []) {
         const target = this.#targetOf(machine, { queue, backlog }, unknown)
         if (target !== undefined) targets.set(queueTopic(queue.uid, backlog.priority), target)
@@ -141,8 +142,7 @@ export class QueuePacking {
     const archive = archives.get(name)
     if (archive === undefined) return void unknown?.add(name)
     const bytesMin = archive.packBytes * (policies.isShortOfSpace(machine) ? SHORTAGE_FRACTION : 1)
-    const bytes = backlog.bytes + backlog.headerBytes + backlog.count * MESSAGE_OVERHEAD_BYTES
-    return bytes > BACKLOG_PACKS_MIN * bytesMin ? { archive, backlog, bytesMin } : undefined
+    return storedSizeOf(backlog) > BACKLOG_PACKS_MIN * bytesMin ? { archive, backlog, bytesMin } : undefined
   }
 
   /** Starts a series behind the head, or where the topic's last series has ended. */

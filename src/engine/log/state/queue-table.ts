@@ -14,7 +14,16 @@ import type { QueueSettings } from '#contract/client/queue-client'
 import { ATTRIBUTE, type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { corruptLog, keysOfKind, PREFIX_BYTES } from '../store/key-layout.ts'
 import { type ControlRecord, corruptEntry } from './control-record.ts'
-import { CHANGE, CHANGES, CHANGES_TOPIC, type Change, type ChangeOf, type MessageRow, parseQueueTopic } from './queue-changes.ts'
+import {
+  type BacklogRow,
+  CHANGE,
+  CHANGES,
+  CHANGES_TOPIC,
+  type Change,
+  type ChangeOf,
+  type MessageRow,
+  parseQueueTopic,
+} from './queue-changes.ts'
 import type { ReplicatedTable, TableHost, WrittenEntry } from './replicated-table.ts'
 
 export const QUEUE_COMMAND = 10
@@ -33,6 +42,8 @@ const ROW = {
   parking: 9,
 } as const
 const PAGE_POSITIONS = 256
+/** Stands for a message's headers and framing, which the table does not count. */
+const MESSAGE_OVERHEAD_BYTES = 256
 const NO_HEADER: ChangeOf<'header'> = { kind: 'header', version: 0, lastSession: 0 }
 
 /** The maps are created on first use, because most queues of a large deployment are idle. */
@@ -77,6 +88,9 @@ interface DirtyRow {
   readonly change: Change | undefined
 }
 
+/** About the size of a backlog's records in the log. */
+export const storedSizeOf = ({ bytes, headerBytes, count }: BacklogRow): number => bytes + headerBytes + count * MESSAGE_OVERHEAD_BYTES
+
 /** In no particular order. */
 export function* unsettledOf({ pages }: StoredQueue): Iterable<MessageRow> {
   for (const { messages } of pages?.values() ?? []) yield* messages.values()
@@ -92,6 +106,8 @@ export class QueueTable implements ReplicatedTable<Change, readonly Change[]> {
   readonly queues = new Map<number, StoredQueue>()
   readonly rangeQueues = new Map<number, StoredRangeQueue>()
   readonly #isStored: boolean
+  /** The index behind `queuesLargerThan`, from its first call on. */
+  #large: { readonly bytesMin: number; readonly queues: Set<StoredQueue> } | undefined
   /** What the next write stores. Allocated on demand, because every partition has this table and never changes it. */
   #dirty: Dirty | undefined
 
@@ -112,6 +128,15 @@ export class QueueTable implements ReplicatedTable<Change, readonly Change[]> {
     return false
   }
 
+  /** The queues with a backlog over this size, by `storedSizeOf`. Visits all queues only if the size differs from that of the last call. */
+  queuesLargerThan(bytesMin: number): ReadonlySet<StoredQueue> {
+    if (this.#large?.bytesMin !== bytesMin) {
+      this.#large = { bytesMin, queues: new Set() }
+      for (const queue of this.queues.values()) this.#indexSize(queue)
+    }
+    return this.#large.queues
+  }
+
   /** The number of unsettled messages in all queues, without range queues. */
   countMessages(): number {
     let count = 0
@@ -130,6 +155,7 @@ export class QueueTable implements ReplicatedTable<Change, readonly Change[]> {
     this.header = NO_HEADER
     this.sessions.clear()
     this.queues.clear()
+    this.#large = undefined
     this.rangeQueues.clear()
     for (const row of rows) this.#apply(row)
     for (const page of this.#dirty?.pages ?? []) page.isStored = true
@@ -200,6 +226,7 @@ export class QueueTable implements ReplicatedTable<Change, readonly Change[]> {
         break
       case 'progress':
         queue.progress = change
+        this.#indexSize(queue)
         this.#save(queue.uid, ROW.progress, 0, change)
         break
       case 'messages':
@@ -237,8 +264,17 @@ export class QueueTable implements ReplicatedTable<Change, readonly Change[]> {
     else this.#set(ranges, uid, ROW.range, change.from, change.kind === 'rangeSettled' ? undefined : change)
   }
 
-  #delete({ uid, pages, consumers, origins }: StoredQueue): void {
+  #indexSize(queue: StoredQueue): void {
+    if (this.#large === undefined) return
+    const { bytesMin, queues } = this.#large
+    for (const backlog of queue.progress?.backlogs ?? []) if (storedSizeOf(backlog) > bytesMin) return void queues.add(queue)
+    queues.delete(queue)
+  }
+
+  #delete(queue: StoredQueue): void {
+    const { uid, pages, consumers, origins } = queue
     this.queues.delete(uid)
+    this.#large?.queues.delete(queue)
     this.#save(uid, ROW.settings, 0, undefined)
     this.#save(uid, ROW.progress, 0, undefined)
     for (const serial of consumers?.keys() ?? []) this.#save(uid, ROW.consumer, serial, undefined)
