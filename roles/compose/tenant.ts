@@ -107,7 +107,7 @@ export function composeTenant(host: TenantHost, tenant: Tenant, nodeConfig: Conf
     checkAlarms: () => {
       for (const component of reporters) component.reportAlarms?.(alarms)
       alarms.report('tenant_quota', quotaProblem(quota))
-      alarms.report('archive', revocationProblem(tenancy.tenant(), stack.topics.resolver))
+      alarms.report('archive', revocationProblem(tenancy.tenant(), stack.topics.resolver, stack.broker.protocols))
     },
     whenStopped: (stopped) => {
       if (isClosed) stopped()

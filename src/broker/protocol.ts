@@ -109,6 +109,8 @@ export interface Protocol {
   readonly changeHolder?: ChangeHolder
   /** The topics that the protocol's groups read log by log, as they read a view. */
   implicitViews?(): readonly View[]
+  /** The archives that the protocol's own settings name, such as queue policies. */
+  namedArchives?(): readonly string[]
   /** Warns that the protocol's own topic of this name does not get what other protocols publish to it. */
   publishAdviceOf?(topic: string): string | undefined
   /** Reports the records that consumers still need, so that retention keeps them. */

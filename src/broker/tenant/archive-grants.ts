@@ -6,6 +6,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Tenant, TenantSettings } from '#contract/client/tenant-directory'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
+import type { Protocol } from '../protocol.ts'
 
 /** Throws if a tenant's settings cannot be changed this way. `before` is undefined for a new tenant. */
 export type SettingsCheck = (before: TenantSettings | undefined, after: TenantSettings) => void
@@ -29,9 +30,15 @@ export function grantProblem({ settings }: Tenant, archive: string): string | un
   return `archive = "${archive}": expected an archive that an operator of the cluster has granted to the tenant, which has ${granted}`
 }
 
-/** For the tenant's own alarms. Undefined unless its topics still use an archive whose grant was revoked. */
-export function revocationProblem({ settings }: Tenant, topics: TopicResolver): string | undefined {
-  const { archive } = topics.archiveRules().find((rule) => rule.archive !== undefined && !isGranted(settings, rule.archive)) ?? {}
+/** For the tenant's own alarms. Undefined unless its settings still name an archive whose grant was revoked. */
+export function revocationProblem(
+  { settings }: Tenant,
+  topics: TopicResolver,
+  protocols: readonly Pick<Protocol, 'namedArchives'>[],
+): string | undefined {
+  const ofTopics = topics.archiveRules().flatMap(({ archive }) => archive ?? [])
+  const ofProtocols = protocols.flatMap((protocol) => protocol.namedArchives?.() ?? [])
+  const archive = [...ofTopics, ...ofProtocols].find((name) => !isGranted(settings, name))
   if (archive === undefined) return undefined
-  return `the archive '${archive}' is no longer granted: messages stay on disk, or are refused if their topic is external, until no topic settings name it`
+  return `the archive '${archive}' is no longer granted: messages stay on disk, or are refused if their topic is external, until no topic settings or queue policies name it`
 }

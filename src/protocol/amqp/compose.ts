@@ -22,6 +22,7 @@ import { Router } from './routing/router.ts'
 import { Streams } from './stream/streams.ts'
 import { Forwarders } from './topic/forwarders.ts'
 import { TopicSpace } from './topic/topic-space.ts'
+import { archivesNamedBy } from './topology/queue-archive.ts'
 import { Topology } from './topology/topology.ts'
 import { transientQueueWarning } from './topology/transient-queues.ts'
 import { createGateway } from './transfer/gateway.ts'
@@ -52,6 +53,7 @@ export function amqpProtocol(services: BrokerServices): Protocol {
     routes: admin.routes,
     accessChecker: AMQP_ACCESS,
     inspector: admin.inspector,
+    namedArchives: () => archivesNamedBy(topology.catalog.allPolicies()),
     locate: queueLocator(topology),
     readers: { kind: 'amqp-queue', page: (...query) => forwarders.readersOf(...query) },
     management: servesManagement(context) ? managementApi(admin.services) : undefined,

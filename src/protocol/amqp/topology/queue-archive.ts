@@ -21,6 +21,9 @@ export function archiveOf({ meta, tenancy }: ArchiveDeps, queue: Pick<Queue, 'id
   return tenancy.kind === 'default' || isGranted(tenancy.tenant().settings, name) ? name : undefined
 }
 
+export const archivesNamedBy = (policies: Iterable<StoredPolicy>): readonly string[] =>
+  [...policies].flatMap(({ table }) => stringOf(table.get(ARCHIVE_KEY)) ?? [])
+
 /** Throws PRECONDITION_FAILED if the policy names an archive that no queue could use. */
 export function checkArchive({ meta, shared, tenancy }: ArchiveDeps, row: PolicyRow): void {
   const { table, targets } = new StoredPolicy(row)
