@@ -12,7 +12,7 @@ import type { BrokerIdentity } from '#contract/record/session'
 import type { TenantId } from '#contract/record/tenant'
 import { packedMessagesOf } from '../archive/queue/packed-messages.ts'
 import type { QueuePolicies } from '../archive/queue/queue-packing.ts'
-import { readQueued } from '../archive/queue/queue-reads.ts'
+import { countQueued, type QueuedPage, readQueued } from '../archive/queue/queue-reads.ts'
 import type { ArchivedReads } from '../archive/read/archived-reads.ts'
 import type { LogQueries } from '../catalogue/log-queries.ts'
 import type { LogTable } from '../catalogue/log-table.ts'
@@ -168,10 +168,11 @@ export function queueLogOf(stripe: Stripe, { table, archived }: QueueWiring): Qu
         )
     },
     async read(topic, from, bytesMax) {
-      const { batches, next } = await (archived === undefined
+      const { batches, next, isGap }: QueuedPage = await (archived === undefined
         ? machine.catchUp.read({ from, filters: [topic], bytesMax })
         : readQueued(archived, machine, topic, from, bytesMax))
-      return { records: queueRecordsOf(batches), next }
+      if (archived === undefined || isGap !== true) return { records: queueRecordsOf(batches), next }
+      return { records: [], next, countRest: (to) => countQueued(archived, machine, topic, next, to) }
     },
   }
 }

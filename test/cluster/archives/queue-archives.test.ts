@@ -222,8 +222,11 @@ test('backups of a queue with packs', async (context) => {
     await restored.restore('restore', `${files}/backup`, '--take-over', '--allow-partial')
     await restored.start()
     const ids: number[] = []
-    await consumeUntil(await channelOf(restored), 'jobs', (message) => ids.push(idOf(message)) > 0 && ids.at(-1) === COUNT - 1)
-    assert.deepEqual(ids.slice(150 - COUNT), range(150, COUNT))
+    await consumeUntil(await channelOf(restored), 'jobs', (message) => ids.push(idOf(message)) > 0 && ids.at(-1) === 199)
+    assert.deepEqual(ids.slice(-50), range(150, 200))
+    assert.ok(ids.length < 150)
+    await eventually(async () => assert.equal((await (await channelOf(restored)).checkQueue('jobs')).messageCount, COUNT - 200))
+    await assertDrains(restored, 'jobs', range(200, COUNT))
   })
 
   await context.test('a recovery point keeps its packs, for a rescue and a restore', async (step) => {
@@ -283,9 +286,12 @@ test("a tenant's queue uses only a granted archive, within its quotas", async (c
     await until(() => packsIn(cold).at(-1) !== before)
   })
 
-  await context.test('after a revocation, the packs are still read and deleted', async () => {
+  await context.test('after a revocation, an alarm is raised, and the packs are still read and deleted', async () => {
     await setTenant({ archives: [] })
     await eventually(async () => assert.equal((await shown()).archive, undefined))
+    await eventually(async () =>
+      assert.match(JSON.stringify(await site.api.ask('GET', '/tenants/acme/usage')), /'cold' is no longer granted/),
+    )
     await site.process.stop()
     await site.start()
     await assertDrains(tenant, 'jobs', range(300, 480))

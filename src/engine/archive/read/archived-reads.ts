@@ -147,6 +147,11 @@ export class ArchivedReads {
     return page.next < pack.to ? page : { batches: page.batches, next: Math.min(wanted.to, later[0]?.from ?? wanted.to) }
   }
 
+  /** The first listed pack that ends after the position. */
+  async packAfter(machine: StripeMachine, series: Series, position: Position): Promise<Pack | undefined> {
+    return (await this.#packsAfter(machine, series, Math.max(position, series.progress.start)))[0]
+  }
+
   /** Caches the lookup, because reading one pack takes hundreds of pages. */
   async #packsAfter(machine: StripeMachine, { id, progress }: Series, position: Position): Promise<readonly Pack[]> {
     const recent = this.#recent.get(progress) ?? []

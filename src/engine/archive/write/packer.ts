@@ -111,7 +111,13 @@ export class Packer {
     const { tenant } = stripe.machine
     const name = formatPackName({ ...location, tenant, owner: await owner(), stamp: newStamp(random) })
     const { parts, facts } = await writePack(clock, { ...location, selection: series.selection.rules, after: packedTo }, batches.splice(0))
-    const pack: Pack = { name, from: location.from, to: range.to, ...facts }
+    const pack: Pack = {
+      name,
+      from: location.from,
+      to: range.to,
+      ...facts,
+      ...(series.queueTopic !== undefined && { coversFrom: range.from }),
+    }
     let isAccepted = false
     try {
       if (await this.#put(draft, name, parts, attempts)) {

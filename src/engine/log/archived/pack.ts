@@ -21,6 +21,8 @@ export interface PackMetadata {
 export interface Pack extends PackMetadata {
   /** The object name. */
   readonly name: string
+  /** In a queue's series: where the series ended before this pack, so that a reader can tell a lost pack from other queues' records. */
+  readonly coversFrom?: Position
   /** The records have positions in [from, to). */
   readonly from: Position
   readonly to: Position

@@ -48,8 +48,9 @@ export class Backlog implements BacklogRow {
   shift(): void {
     const { position, size, headerBytes } = must(this.#ahead.shift(), 'the head was read')
     this.count--
-    this.bytes -= size
-    this.headerBytes -= headerBytes
+    // The sizes are estimates after `discount`.
+    this.bytes = Math.max(0, this.bytes - size)
+    this.headerBytes = Math.max(0, this.headerBytes - headerBytes)
     this.skipTo(this.head?.position ?? position + 1)
   }
 
@@ -57,7 +58,7 @@ export class Backlog implements BacklogRow {
   load(records: readonly QueueRecord[], to: Position, cache: RecordCache): void {
     if (records.length === 0) {
       this.#truncate(0)
-      this.skipTo(to)
+      this.skipTo(this.count === 0 ? Math.max(to, this.end) : to)
     }
     for (const [at, record] of records.entries()) {
       const known = this.#ahead.at(at)
@@ -67,6 +68,14 @@ export class Backlog implements BacklogRow {
         this.#readAhead(record, cache)
       }
     }
+  }
+
+  /** Takes lost messages out of the totals. Their sizes are unknown, so they count as average. */
+  discount(lost: number): void {
+    const keptFraction = 1 - lost / this.count
+    this.count -= lost
+    this.bytes = Math.round(this.bytes * keptFraction)
+    this.headerBytes = Math.round(this.headerBytes * keptFraction)
   }
 
   /** Reaching the end also corrects the totals if the log has lost records, for example to the removal of a corrupt range. */

@@ -26,7 +26,8 @@ export type Task = { readonly source: QueueDispatcher } & (
 
 export type TaskOutcome =
   | { readonly kind: 'done' }
-  | { readonly kind: 'read'; readonly records: readonly QueueRecord[]; readonly next: Position }
+  /** `lost` counts the messages of the backlog that the read has passed over, because they are gone. */
+  | { readonly kind: 'read'; readonly records: readonly QueueRecord[]; readonly next: Position; readonly lost?: number }
   | { readonly kind: 'forwarded'; readonly results: readonly Forwarded[] }
   | { readonly kind: 'scanned'; readonly scanned: Scanned | undefined }
   | { readonly kind: 'failed'; readonly reason: string }
@@ -203,7 +204,7 @@ export class QueueDispatcher {
   onTaskEnded(task: Task, outcome: TaskOutcome): void {
     if ('lane' in task) this.#onLaneTaskEnded(task, outcome)
     else if (task.kind === 'read' && outcome.kind === 'read') {
-      this.queue.load(task.read, outcome.records, outcome.next)
+      this.queue.load(task.read, outcome.records, outcome.next, outcome.lost)
       this.#read = undefined
     } else if (task.kind === 'read' && outcome.kind === 'failed') {
       this.#read = this.#backOff(this.#read)

@@ -45,6 +45,8 @@ export interface QueueRead {
   readonly topic: string
   readonly from: Position
   readonly bytesMax: number
+  /** The backlog at the time of the read, unless the read begins behind its head. */
+  readonly backlog?: Pick<Backlog, 'next' | 'end' | 'count'> | undefined
 }
 
 const READ_BYTES_MIN = 16 * 1024
@@ -339,11 +341,14 @@ export class Queue {
     const { priority } = first
     const bytesMax = this.#readBytes
     this.#readBytes = Math.min(2 * bytesMax, READ_BYTES_MAX)
-    return { priority, topic: queueTopic(this.uid, priority), from: first instanceof Message ? first.position : first.next, bytesMax }
+    const from = first instanceof Message ? first.position : first.next
+    const own = this.#backlogOf(priority)
+    const backlog = own !== undefined && from <= own.next ? { next: own.next, end: own.end, count: own.count } : undefined
+    return { priority, topic: queueTopic(this.uid, priority), from, bytesMax, backlog }
   }
 
   /** Takes all records of a topic in [from, to). The queue may have changed since the read began. */
-  load({ priority, from }: QueueRead, records: readonly QueueRecord[], to: Position): void {
+  load({ priority, from }: QueueRead, records: readonly QueueRecord[], to: Position, lost = 0): void {
     const { cache, entry } = this.#log
     for (const record of records) {
       cache.charge(costOf(record))
@@ -353,8 +358,9 @@ export class Queue {
     const backlog = this.#backlogOf(priority)
     if (backlog !== undefined && from <= backlog.next && backlog.next < to) {
       const undelivered = records.filter(({ position }) => position >= backlog.next)
+      if (lost > 0) backlog.discount(lost)
       backlog.load(undelivered, to, cache)
-      if (backlog.count === 0) entry.markDirty(this)
+      if (backlog.count === 0 || lost > 0) entry.markDirty(this)
     }
     // A record that the log has lost must not block the messages behind it.
     const wanted = this.#unsettled?.get(from)

@@ -15,7 +15,7 @@ import type { QueueId, QueueOwner, QueueSettings, QueueStats } from '#contract/c
 import { DEFAULT_TENANT } from '#contract/record/tenant'
 import { Dispatcher, type DispatchListener, type StepOutput, TICK_MS } from '../core/dispatcher.ts'
 import type { QueueLimit, QueueLimits } from '../core/limits.ts'
-import type { Queue, StepTime } from '../core/queue.ts'
+import type { Queue, QueueRead, StepTime } from '../core/queue.ts'
 import type { Task, TaskOutcome } from '../core/queue-dispatcher.ts'
 import type { Scan } from '../core/range/range-dispatcher.ts'
 import { type ClientEndpoint, enqueuedBytesOf, type LeaderEndpoint, type QueueEvent, type RequestOf } from '../protocol.ts'
@@ -278,7 +278,7 @@ export class QueueLeader {
     const { uid, settings } = task.source.queue
     const queue = { log: this.#log.id, uid }
     try {
-      if (task.kind === 'read') return { kind: 'read', ...(await this.#log.read(task.read.topic, task.read.from, task.read.bytesMax)) }
+      if (task.kind === 'read') return await this.#read(task.read)
       const owner = this.#owners.get(settings.owner)
       if (owner === undefined) return { kind: 'failed', reason: `${settings.owner} has not started` }
       if (task.kind !== 'unused') return await this.#forwarding.run(owner, queue, task)
@@ -294,6 +294,12 @@ export class QueueLeader {
       }
       return { kind: 'failed', reason }
     }
+  }
+
+  async #read({ topic, from, bytesMax, backlog }: QueueRead): Promise<TaskOutcome> {
+    const { records, next, countRest } = await this.#log.read(topic, from, bytesMax)
+    if (countRest === undefined || backlog === undefined || next <= backlog.next) return { kind: 'read', records, next }
+    return { kind: 'read', records, next, lost: backlog.count - (await countRest(backlog.end)) }
   }
 
   async #scan(scan: Scan): Promise<void> {

@@ -13,6 +13,13 @@ export interface RecordScanner extends RecordSource {
   report(notice: LimitNotice): void
 }
 
+export interface QueuePage {
+  readonly records: readonly QueueRecord[]
+  readonly next: Position
+  /** Present if the page passes over archived records that are gone. Counts the topic's remaining records in [next, to). */
+  readonly countRest?: (to: Position) => Promise<number>
+}
+
 export interface QueueLog {
   readonly id: LogId
   /** Absent for the default tenant. */
@@ -26,5 +33,5 @@ export interface QueueLog {
   /** Commits an entry in the current term. `done` is called asynchronously, after the entry was applied. */
   propose(entry: RecordBatch | Buffer, done: (isCommitted: boolean) => void): void
   /** All committed records of a topic in [from, next). */
-  read(topic: string, from: Position, bytesMax: number): Promise<{ readonly records: readonly QueueRecord[]; readonly next: Position }>
+  read(topic: string, from: Position, bytesMax: number): Promise<QueuePage>
 }
