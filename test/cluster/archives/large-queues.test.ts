@@ -113,7 +113,8 @@ for (const [name, size, start] of [['one node', 1, standalone] as const, ['three
 
     const setup = await channelAt()
     for (const queue of ['large', 'small']) await setup.assertQueue(queue)
-    await publishIds(setup, 'small', 0, 20)
+    // On a full disk, a backlog of a quarter of a pack is archived too, and would then depend on the store.
+    await publishIds(setup, 'small', 0, 20, { bytes: 1024 })
     await publishUpTo(COUNT / 32)
     const api = await ConnectorApi.login(first.process.httpPort)
     await api.ask('PUT', '/amqp/policies/deep', { pattern: '.*', definition: { archive: 'cold' } })
