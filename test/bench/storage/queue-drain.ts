@@ -2,6 +2,8 @@
 // The rates at which a queue fills and drains with an archive, against a queue on the same node without one. The two take turns.
 //
 //   node dist/test/bench/storage/queue-drain.js s3|directory [MIB = 1024] [BODY BYTES = 4096] [ROUNDS = 3]
+//
+// With PROFILE=DIRECTORY, the node writes a CPU profile there.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connectAmqp, openChannel, startAmqpNode } from '../../cluster/amqp/amqp-nodes.ts'
@@ -29,7 +31,10 @@ test('queue drain', async (context) => {
       ? { path: temporaryDirectory(context) }
       : { url: `http://127.0.0.1:${server.port}`, bucket: 'plant', access_key: 'admin', secret_key: 'long-secret' }
   const config = tomlTable('archive', { name: 'cold', type, ...place })
-  const node = await startAmqpNode(context, { config, settings: ['engine.stripes=1', `admin.password=${PASSWORD}`] })
+  const profile = process.env['PROFILE']
+  const profiled = ['bash', '-c', 'node=$1; shift; exec "$node" --cpu-prof --cpu-prof-dir="$0" "$@"', profile ?? '']
+  const settings = ['engine.stripes=1', `admin.password=${PASSWORD}`]
+  const node = await startAmqpNode(context, { config, settings, ...(profile !== undefined && { prefix: profiled }) })
   const api = await ConnectorApi.login(node.process.httpPort)
   await api.ask('PUT', '/amqp/policies/deep', { pattern: '^archived$', definition: { archive: 'cold' } })
   const connection = await connectAmqp(node)
@@ -61,4 +66,6 @@ test('queue drain', async (context) => {
   const ratios: number[] = []
   while (ratios.length < rounds) ratios.push((await drainRateOf('archived')) / (await drainRateOf('local')))
   process.stdout.write(`the archived queue drains at ${(100 * median(ratios)).toFixed(0)} % of the local rate\n`)
+  await connection.close()
+  await node.process.stop()
 })
