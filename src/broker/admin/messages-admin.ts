@@ -36,6 +36,7 @@ import {
   COVERAGE,
   coverageOf,
   DECODE,
+  type EmptyCheck,
   FILTER,
   PAYLOAD_TYPE,
   problemIn,
@@ -97,11 +98,12 @@ export const messageRoutes = (
   messages: MessageClient,
   searches: SearchClient,
   clock: Clock,
+  checkEmpty: EmptyCheck,
   withRecords: WithRecords = async (page) => page,
 ): readonly ApiRoute[] => [
   publishRoute(messages, clock),
   bulkPublishRoute(messages, clock),
-  readRoute(messages, searches, clock, withRecords),
+  readRoute(messages, searches, clock, checkEmpty, withRecords),
 ]
 
 const IGNORED = 'Ignored, so that a message can be published as it was read.'
@@ -262,7 +264,13 @@ const READ_QUERY = z.object({
 type ReadQuery = z.output<typeof READ_QUERY>
 
 /** With `to`, `where`, `decode` or `order`, the request is a bounded search. Without them it pages through the logs and has no last page. */
-function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock, withRecords: WithRecords): ApiRoute {
+function readRoute(
+  messages: MessageClient,
+  searches: SearchClient,
+  clock: Clock,
+  checkEmpty: EmptyCheck,
+  withRecords: WithRecords,
+): ApiRoute {
   const share = new LoopShare(clock)
   return tenantRoute(
     {
@@ -283,6 +291,7 @@ function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock
       if (to === undefined && where === undefined && decode === undefined && order === undefined) {
         const place: ReadStart = after === undefined ? start : { kind: 'after', cursor: after }
         const page = await withField('query.after', () => messages.read(topic, place, limit, SHOWN_BYTES_MAX))
+        if (page.messages.length === 0 && after === undefined) checkEmpty(topic)
         return { data: await showAll(await withRecords(page.messages), payload, share), meta: { next: page.next } }
       }
       const range = rangeOf(start, query, nowMs)
@@ -299,6 +308,7 @@ function readRoute(messages: MessageClient, searches: SearchClient, clock: Clock
           isAbandoned,
         }),
       )
+      if (found.scanned === 0 && after === undefined) checkEmpty(topic)
       return { data: await showAll(await withRecords(found.messages), payload, share), meta: coverageOf(found) }
     },
   )

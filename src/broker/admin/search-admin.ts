@@ -11,6 +11,7 @@ import { isValidFilter } from '#base/topic-filter'
 import { AGGREGATES, type Coverage, type InvalidQuery, type SearchClient, type SeriesPoint } from '#contract/client/search-client'
 import { type ApiRoute, FLAG_PARAM, JSON_VALUE, RequestProblem, TIME, tenantRoute } from '#contract/http/route'
 import { PAYLOAD_TYPES } from '#contract/record/payload'
+import type { PartitionedTopic } from '#contract/topic/topic-policy'
 
 const HOUR_MS = 3_600_000
 const BY_MAX = 3
@@ -78,6 +79,19 @@ export function timeIn(parameter: 'from' | 'to', text: string, nowMs: number): n
 export const problemIn = (parameter: string, message: string): RequestProblem =>
   new RequestProblem([{ field: `query.${parameter}`, message }])
 
+/** Throws RequestProblem if a read that has found nothing under this name could not have seen the topic's records. */
+export type EmptyCheck = (topic: string) => void
+
+export const memoryTopicCheck =
+  (partitioned: () => readonly PartitionedTopic[]): EmptyCheck =>
+  (topic) => {
+    if (partitioned().some(({ name, isInMemory }) => name === topic && isInMemory))
+      throw problemIn(
+        'topic',
+        `the Kafka topic '${topic}' is in memory, so it cannot be browsed or searched: export it, or use a Kafka consumer`,
+      )
+  }
+
 const EVERY = z.string().transform((text, check) => {
   if (text === 'auto') return undefined
   if (text === 'all') return text
@@ -120,7 +134,7 @@ const ROW = z
   })
   .meta({ id: 'SeriesRow' })
 
-export function seriesRoute(searches: SearchClient, clock: Clock): ApiRoute {
+export function seriesRoute(searches: SearchClient, clock: Clock, checkEmpty: EmptyCheck): ApiRoute {
   const meta = COVERAGE.extend({ from: TIME, to: TIME, everyMs: z.number().int(), fn: z.enum(AGGREGATES) })
   return tenantRoute(
     {
@@ -144,6 +158,7 @@ export function seriesRoute(searches: SearchClient, clock: Clock): ApiRoute {
       if (value === undefined && aggregate !== 'count') throw problemIn('fn', `${aggregate} needs a \`value\`, such as payload.temp`)
       const question = { filter: topic, range: { fromMs, toMs, fromOffset: 0, isNewestFirst: false }, where, decode, after, isAbandoned }
       const series = accepted(await searches.series({ ...question, ...groupingOf(query), payloadType, value, aggregate, everyMs: every }))
+      if (series.scanned === 0 && after === undefined) checkEmpty(topic)
       const { points, range, everyMs } = series
       return {
         data: rowsOf(points),

@@ -14,8 +14,8 @@ import { eventsRoute } from '../admin/events-admin.ts'
 import { messageStatusRoute } from '../admin/message-status-admin.ts'
 import { messageRoutes } from '../admin/messages-admin.ts'
 import { retainedRoutes } from '../admin/retained-admin.ts'
-import { seriesRoute } from '../admin/search-admin.ts'
 import { ruleRoutes } from '../admin/rules-admin.ts'
+import { memoryTopicCheck, seriesRoute } from '../admin/search-admin.ts'
 import { sessionRoutes } from '../admin/sessions-admin.ts'
 import { deleteSharedGroupRoute, sharedGroupRoute } from '../admin/shared-groups-admin.ts'
 import { slowSubscriptionRoute } from '../admin/slow-subscriptions-admin.ts'
@@ -60,6 +60,7 @@ export function brokerRoutes(
   const { ports, nodes, topics, searches, meta, shared, managedSecurity: managed, config } = services
   const { clock } = ports
   const names = protocols.map(({ name }) => name)
+  const checkEmpty = memoryTopicCheck(() => protocols.flatMap((protocol) => protocol.partitionedTopics?.() ?? []))
   const { inspectors } = connections
   const { publisher, store, delayed, shares } = shared.messaging
   const { systemValues, metrics, allTraffic, events, backlogs } = shared.observers
@@ -80,10 +81,10 @@ export function brokerRoutes(
     () => topicMetricsRoute(allTraffic),
     () => topicTreeRoute(tree),
     eventsRoute(nodes, events, clock),
-    () => messageRoutes(messages, searches, clock, protocols.find(({ withRecords }) => withRecords)?.withRecords),
+    () => messageRoutes(messages, searches, clock, checkEmpty, protocols.find(({ withRecords }) => withRecords)?.withRecords),
     () => transferRoutes(messages, store, meta, clock),
     () => messageStatusRoute(store, clock, () => [...readers, ...otherReaders]),
-    () => seriesRoute(searches, clock),
+    () => seriesRoute(searches, clock, checkEmpty),
     () => retainedRoutes(meta, messages, clock),
     () => delayedRoutes(delayed, meta.duties.clock),
     () => moveRoutes(shared.moves),

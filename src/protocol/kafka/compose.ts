@@ -8,7 +8,7 @@ import type { BrokerServices, Endpoint, Frontend, Protocol } from '#broker'
 import { clusterReaders } from '#contract/client/message-readers'
 import { kafkaAclRoutes } from './admin/kafka-acls-admin.ts'
 import { kafkaConnectionRoutes } from './admin/kafka-connections-admin.ts'
-import { kafkaExportRoute } from './admin/kafka-export-admin.ts'
+import { kafkaExportRoute, shareExportParts } from './admin/kafka-export-admin.ts'
 import { kafkaGroupSettingsRoutes } from './admin/kafka-group-settings-admin.ts'
 import { kafkaGroupRoutes } from './admin/kafka-groups-admin.ts'
 import { kafkaImportRoute } from './admin/kafka-import-admin.ts'
@@ -114,6 +114,7 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
   const collector = groups.deps && new OffsetsCollector(groups.deps, nodes)
   const produce = produceService(context, topics, transactions.cluster)
   const operatorProducer = new OperatorProducer(topicDeps, produce)
+  const readExportPart = shareExportParts(context, topics, records)
   const sharing = groups.deps === undefined ? [] : shareServices(context, { ...shareDeps, ...groups.deps, shares })
   const reading = records.servicesWith(groups.deps && collector && new OffsetsReader(groups.deps, collector))
   // Built on first use, so whatever registers a query, watch or metric belongs above.
@@ -142,7 +143,7 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
       () => kafkaGroupSettingsRoutes(topicDeps.groupSettings),
       () => kafkaAclRoutes(broker),
       () => kafkaProduceRoute(context, topics, operatorProducer),
-      () => kafkaExportRoute(context, topics, records),
+      () => kafkaExportRoute(context, topics, readExportPart),
       () => kafkaImportRoute(context, topics, operatorProducer, records),
       () => kafkaGroupRoutes(groups.directory, ports.clock),
       () => kafkaTransactionRoutes(transactions.cluster),

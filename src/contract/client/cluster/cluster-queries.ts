@@ -59,6 +59,7 @@ export const QUERY_SERVICES = Object.freeze([
   'amqpBrokers',
   'kafkaBrokers',
   'kafkaConnections',
+  'kafkaExports',
   'kafkaGroups',
   'kafkaGroupRecords',
   'kafkaHomes',

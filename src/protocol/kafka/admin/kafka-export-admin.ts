@@ -2,10 +2,10 @@
 // The admin route that exports Kafka topics, partition by partition, as a read-committed consumer sees them.
 import * as z from 'zod'
 import { type Sliced, Slicer } from '#base/async/slicer'
+import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { matches } from '#base/topic-filter'
 import { EXPORT_QUERY, type ExportRange, exportRangeOf } from '#broker'
-import { listNames } from '#contract/change/name-list'
 import { abortedLookup } from '#contract/client/aborted-lookup'
 import type { Position } from '#contract/client/engine-client'
 import {
@@ -24,11 +24,13 @@ import type { TopicPartition } from '../fetch/partition-ends.ts'
 import { BATCH_AT, isControl, readInt64 } from '../record/kafka-batch.ts'
 import { type KafkaRecordCursor, openRecords, type Span } from '../record/kafka-record-cursor.ts'
 import type { ServedBatch } from '../record/view-batches.ts'
-import type { KafkaTopics } from '../topic/topic.ts'
+import type { KafkaTopic, KafkaTopics } from '../topic/topic.ts'
+import type { Topics } from '../topic/topics.ts'
 import { KAFKA_TAG } from './kafka-topics-admin.ts'
 import { operatorCaller } from './operator-producer.ts'
 
 const READ_BYTES = 256 * 1024
+const HOME_TIMEOUT_MS = 10_000
 /** What each read and each record count towards a page besides their content, so that small and empty ones end it too. */
 const OVERHEAD_BYTES = { read: 8 * 1024, record: 256 } as const
 
@@ -69,8 +71,54 @@ interface Page {
   bytes: number
 }
 
-export function kafkaExportRoute(context: KafkaContext, topics: KafkaTopics, records: RecordComponents): ApiRoute {
+/** What one partition adds to a page. */
+interface PartitionPart {
+  readonly lines: readonly Line[]
+  /** The offsets that remain. */
+  readonly span: OffsetSpan
+  /** The size of the page with these lines. */
+  readonly bytes: number
+}
+
+/** Travels as JSON, so an open range has no `toMs`. */
+interface PartRequest {
+  readonly index: number
+  readonly fromMs: number
+  readonly toMs: number | undefined
+  readonly span: OffsetSpan | undefined
+  /** The size of the page so far. */
+  readonly bytes: number
+}
+
+type PartReader = (topic: KafkaTopic, request: PartRequest) => Promise<PartitionPart>
+
+/** Reads a memory partition at its home, and any other one here. Must be called on every node that may be a home. */
+export function shareExportParts(context: KafkaContext, topics: Topics, records: RecordComponents): PartReader {
   const reader = new RecordExport(context, topics, records)
+  const readHere: PartReader = async (topic, { index, fromMs, toMs = Number.POSITIVE_INFINITY, span, bytes }) => {
+    const lines: Line[] = []
+    const add: RecordVisitor = (record, _partition, offset) =>
+      void lines.push({ kafkaTopic: topic.name, partition: index, partitionCount: topic.partitionCount, offset, ...fieldsOf(record) })
+    const page: Page = { range: { filter: topic.name, fromMs, toMs }, add, bytes }
+    return { lines, span: await reader.fill(page, { topic, index }, span), bytes: page.bytes }
+  }
+  const homes = context.nodes.share('kafkaExports', {
+    part: async (topicId: string, request: PartRequest) => {
+      const topic = topics.byId(topicId)
+      return topic && (await readHere(topic, request))
+    },
+  })
+  return async (topic, request) => {
+    if (topic.isInMemory) await topics.homes.upToDate()
+    const home = topic.isInMemory ? topics.homes.homeOf(topic, request.index) : undefined
+    if (home === undefined || home === context.nodes.self) return await readHere(topic, request)
+    const part = await homes.at(home, 'part', [topic.id, request], HOME_TIMEOUT_MS)
+    if (part === undefined) throw new PlatformError(ERROR_CODES.notReady, `node ${home} does not serve its partitions of '${topic.name}'`)
+    return part
+  }
+}
+
+export function kafkaExportRoute(context: KafkaContext, topics: KafkaTopics, readPart: PartReader): ApiRoute {
   return tenantRoute(
     {
       method: 'get',
@@ -87,18 +135,21 @@ export function kafkaExportRoute(context: KafkaContext, topics: KafkaTopics, rec
       const cursor = decodeCursor(CURSOR, query.after)
       const nowMs = cursor?.nowMs ?? context.ports.clock.realtime()
       const data: Line[] = []
-      const add: RecordVisitor = (record, { topic, index }, offset) =>
-        void data.push({ kafkaTopic: topic.name, partition: index, partitionCount: topic.partitionCount, offset, ...fieldsOf(record) })
-      const page: Page = { range: exportRangeOf(query, nowMs), add, bytes: 0 }
+      const { fromMs, toMs } = exportRangeOf(query, nowMs)
+      const range = { fromMs, toMs: Number.isFinite(toMs) ? toMs : undefined }
+      let bytes = 0
       if (cursor === undefined) await topics.upToDate()
       for (const topic of topics.all()) {
         const { name, filter, partitionCount } = topic
-        if (filter !== undefined || topic.isInMemory || name < (cursor?.name ?? '') || !matches(query.topic, name)) continue
+        if (filter !== undefined || name < (cursor?.name ?? '') || !matches(query.topic, name)) continue
         const resumed = name === cursor?.name ? cursor : undefined
         for (let index = resumed?.index ?? 0; index < partitionCount; index++) {
-          const span = await reader.fill(page, { topic, index }, index === resumed?.index ? resumed.span : undefined)
+          const part = await readPart(topic, { ...range, index, span: index === resumed?.index ? resumed.span : undefined, bytes })
+          const { span } = part
+          for (const line of part.lines) data.push(line)
+          bytes = part.bytes
           const place = span.next < span.end ? { index, span } : { index: index + 1 }
-          if (page.bytes > EXPORT_PAGE_BYTES) return { data, meta: { next: encodeCursor({ nowMs, name, ...place }) } }
+          if (bytes > EXPORT_PAGE_BYTES) return { data, meta: { next: encodeCursor({ nowMs, name, ...place }) } }
         }
       }
       return { data, meta: { warning: omissionOf(topics, query.topic) } }
@@ -106,12 +157,10 @@ export function kafkaExportRoute(context: KafkaContext, topics: KafkaTopics, rec
   )
 }
 
-/** Says which of the requested topics have no records to export. */
+/** A view has no records of its own to export. */
 function omissionOf(topics: KafkaTopics, filter: string): string | undefined {
   const viewed = topics.byName(filter)?.filter
-  if (viewed !== undefined) return `the Kafka topic '${filter}' is a view: export its filter, ${viewed}`
-  const inMemory = topics.all().flatMap(({ name, isInMemory }) => (isInMemory && matches(filter, name) ? name : []))
-  return inMemory.length === 0 ? undefined : `Kafka topics in memory are not exported: ${listNames(inMemory)}`
+  return viewed === undefined ? undefined : `the Kafka topic '${filter}' is a view: export its filter, ${viewed}`
 }
 
 export class RecordExport {
@@ -149,6 +198,8 @@ export class RecordExport {
         !isControl(bytes) && findAborted(readInt64(bytes, BATCH_AT.producer) + 1, baseOffset) === undefined
       if (await this.#slicer.run(this.#collect(page, partition, batches.filter(isCommitted), span))) span.next = next
       page.bytes += OVERHEAD_BYTES.read
+      // A full memory partition evicts its oldest records with every append.
+      if (topic.isInMemory) span.next = Math.max(span.next, ends.ofLog(topic, index).first)
     }
     return span
   }

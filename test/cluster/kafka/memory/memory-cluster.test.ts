@@ -102,6 +102,25 @@ describe('memory topics on three nodes', () => {
     }
   })
 
+  test('any node exports the records, in pages, and refuses to browse or search them', async (context) => {
+    const home = await hostedAt(context, 2, 'exported')
+    const values = Array.from({ length: 300 }, (_, at) => String(at).padEnd(10_000, '.'))
+    for (let at = 0; at < values.length; at += 50) await home.produce(0, values.slice(at, at + 50))
+    for (const node of [1, 2]) {
+      const exported: string[] = []
+      for (let after: string | undefined = ''; after !== undefined; ) {
+        const page = await ask(node, 'GET', `/kafka/export?topic=exported${after && `&after=${after}`}`)
+        const { data, meta } = page as { data: { payload: string }[]; meta: { next?: string } }
+        assert.ok(data.length < values.length)
+        exported.push(...data.map(({ payload }) => payload))
+        after = meta.next
+      }
+      assert.deepEqual(exported, values)
+    }
+    for (const path of ['/messages?', '/messages?order=newest&', '/series?'])
+      await assert.rejects(ask(1, 'GET', `${path}topic=exported`), /'exported' is in memory, so it cannot be browsed or searched/)
+  })
+
   test('MQTT subscribers of all nodes get the records in order, and nothing is stored for them', async (context) => {
     const home = await hostedAt(context, 1, 'live', 2)
     await home.produce(1, ['before'])

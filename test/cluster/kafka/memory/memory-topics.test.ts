@@ -86,7 +86,10 @@ topic = [{ filter = "archived", archive = "cold" }, { filter = "external", stora
     assert.match(explanation, line)
   assert.doesNotMatch(explanation, /disk space/)
   assert.match(await ctl.done('kafka-topics delete ticks --dry-run'), /2 messages/)
-  assert.match(JSON.stringify(await ctl.api('GET', '/kafka/export?topic=%23')), /in memory are not exported: 'ticks'/)
+  assert.match(
+    JSON.stringify(await ctl.api('GET', '/kafka/export?topic=%23')),
+    /"kafkaTopic":"ticks","partition":3.*"payload":"a".*"payload":"b"/,
+  )
 })
 
 test('engine.memory_bytes, retention and DeleteRecords raise the log start', async (context) => {
