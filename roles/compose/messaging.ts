@@ -150,6 +150,7 @@ export function composeMessaging(
     previewConfig: {
       topics: async (change) => [...configEffects(stack.topics, change, tenants.size > 0), ...(await others.previewConfig(change))],
       access: async (change) => [...(await broker.accessPreviews.ofConfig(change)), ...(await others.previewAccess(change))],
+      overruled: () => broker.accessPreviews.overruledSettings(),
     },
     eraseWith: (step) => others.eraser.addStep(step),
   }

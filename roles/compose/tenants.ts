@@ -21,6 +21,7 @@ import {
 } from '#broker'
 import type { ConfigChange, ConfigPreview } from '#contract/change/config-change'
 import type { Effect } from '#contract/change/effect'
+import { passBarrier } from '#contract/client/cluster/access-barrier'
 import type { LivenessListener } from '#contract/client/cluster/cluster-liveness'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { Tenant } from '#contract/client/tenant-directory'
@@ -99,6 +100,7 @@ export function composeTenants(config: Config, { nodes, cluster, broker, archive
     storedBytes: usage.storedBytes,
     memoryContents: memory.ofTenant,
     creationNotices: notices.effects,
+    passBarrier: () => passBarrier(deps.barrier, meta.tables),
   })
   const components = [file.configuration, file, notices, eraser, exchange, monitor, instances.configuration, instances]
   return {

@@ -6,8 +6,6 @@ import { actionOf, type RoutePolicy } from '#server'
 
 /** Besides every DELETE: what an operator needs to repair a cluster, free space or stop a client. */
 const REPAIRS: ReadonlySet<string> = new Set([
-  'PATCH /config',
-  'POST /config/rollback',
   'PUT /log-level',
   'PUT /nodes/{id}/drain',
   'PUT /topic-settings/{name}',
@@ -17,8 +15,6 @@ const REPAIRS: ReadonlySet<string> = new Set([
   'POST /connectors/{name}/pause',
   'POST /connectors/{name}/resume',
   'POST /archives/snapshot',
-  'POST /logout',
-  'PUT /tenants/{name}/suspend',
 ])
 
 /** Requests that publish or expose data, and change no settings. Scripts may send them at a high rate. */
@@ -45,35 +41,20 @@ const itself = (path: string, ...fields: readonly string[]): [string, Before] =>
   },
 ]
 
-/** The row of a list whose fields equal the path's parameters. `filter` names a query parameter that narrows the list by user name. */
-const listed = (path: string, filter?: string): [string, Before] => [
+/** The row of a list whose fields equal the path's parameters. */
+const listed = (path: string): [string, Before] => [
   path,
   async (read, { params }) => {
-    const list = await read(path.replace(/\/\{.*/, ''), filter === undefined ? {} : { [filter]: params['username'] ?? '' })
+    const list = await read(path.replace(/\/\{.*/, ''))
     return rowsOf(list).find((row) => Object.entries(params).every(([name, value]) => row[name] === value))
   },
 ]
 
-const changedKeys: Before = async (read, { body }) => {
-  const values = isJsonObject(body) && isJsonObject(body['values']) ? body['values'] : {}
-  const settings = rowsOf(await read('/config')).filter(({ path }) => Object.hasOwn(values, String(path)))
-  return { values: Object.fromEntries(settings.map(({ path, value }) => [path, String(value).replace(/^"(.*)"$/s, '$1')])) }
-}
-
 /** By the path of a PUT, PATCH or DELETE. */
 const BEFORE: ReadonlyMap<string, Before> = new Map([
-  ['/config', changedKeys],
-  ['/kafka/acls', async (read, { body }) => (body === undefined ? { acls: rowsOf(await read('/kafka/acls')) } : undefined)],
   itself('/log-level'),
   itself('/connectors/{name}', 'settings'),
-  itself('/tenants/{name}', 'state', 'settings'),
-  ['/tenants/{name}/suspend', itself('/tenants/{name}', 'state')[1]],
-  listed('/operators/{username}'),
-  listed('/api-keys/{name}'),
-  listed('/users/{username}', 'username'),
   listed('/topic-settings/{name}'),
-  listed('/amqp/permissions/{username}', 'contains'),
-  listed('/amqp/topic-permissions/{username}/{exchange}', 'contains'),
 ])
 
 export function auditPolicyOf(route: ApiRoute): RoutePolicy {

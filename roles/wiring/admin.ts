@@ -9,10 +9,10 @@ import type { Config } from '#base/config/schema'
 import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
-import { LoginThrottle, RefusalLog } from '#broker'
+import { LoginThrottle, obstacleToOverride, RefusalLog } from '#broker'
 import { commandLineOf } from '#cli'
 import type { ConfigPreviews } from '#contract/change/config-change'
-import type { AccessBarrier } from '#contract/client/cluster/access-barrier'
+import { type AccessBarrier, passBarrier } from '#contract/client/cluster/access-barrier'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import type { ClusterTables } from '#contract/client/cluster/cluster-table'
 import type { ReplicaDirectory } from '#contract/client/cluster/replica-directory'
@@ -313,7 +313,15 @@ function composeProcessAdmin(
       ...membershipRoutes(nodeId, view.openChanges),
       ...replicaRoutes(view.replicas),
       historyRoute(nodes, history, ports.clock),
-      ...configRoutes(process.settings, runtime, new ConfigEffects(process.resolveConfig, nodes, previewConfig), compatibility),
+      ...configRoutes({
+        settings: process.settings,
+        overruled: () => previewConfig?.overruled() ?? [],
+        obstacleTo: (path, text) => obstacleToOverride(tables, path, text),
+        config: runtime,
+        effects: new ConfigEffects(process.resolveConfig, nodes, previewConfig),
+        compatibility,
+        passBarrier: () => passBarrier(view.barrier, tables),
+      }),
       differences,
     ],
     watchers: [runtime, history],

@@ -61,7 +61,7 @@ export { BanList } from './security/ban-list.ts'
 export { expandVariables, GrantIndex, Grants, type Permission, patternOf } from './security/grants.ts'
 export { type Dropped, type LoginClient, SLOW_LOGIN_MS } from './security/login-queue.ts'
 export { LoginThrottle } from './security/login-throttle.ts'
-export type { StoredRule } from './security/managed-security.ts'
+export { obstacleToOverride, type StoredRule } from './security/managed-security.ts'
 export {
   emptyRecord,
   PERMISSIONS_ORDER,
@@ -70,8 +70,10 @@ export {
   type VhostPermission,
 } from './security/permission-record.ts'
 export {
+  checkGrant,
   type PermissionService,
   RECORD_BYTES_MAX,
+  type RecordEdit,
   type UserPermission,
   withPermission,
   withTopicPermission,
@@ -81,7 +83,7 @@ export { type AccountStatus, type LoginStep, type LoginVerdict, Security } from 
 export { type SecuritySettings, securitySettings } from './security/security-settings.ts'
 export { USER_SECRETS } from './security/stored-user.ts'
 export type { Claim, TenantClaims } from './security/tenant-claims.ts'
-export { splitTags, type User, type UserChange, type UserService } from './security/user-service.ts'
+export type { User, UserChange, UserService } from './security/user-service.ts'
 export { type Account, signingKeyOfAccount, type UserEntry } from './security/user-table.ts'
 export { compareKeys, mergePages, type PageOrder } from './service/merged-page.ts'
 export { topicRescue } from './service/topic-rescue.ts'

@@ -72,9 +72,12 @@ export const maskOverride = (path: string, value: string): string => (URL_KEYS.h
 /** Whether a change takes effect with the next start of each node. */
 export const needsRestart = (path: string): boolean => KEYS.get(path)?.needsRestart === true
 
+/** Undefined if there is no such key. */
+export const pathOfKey = (name: string): string | undefined => PATHS_BY_SPELLING.get(canonicalName(name))
+
 /** Resolves a name to its canonical path, or explains why it cannot be overridden. */
 export function findRuntimeKey(name: string): { readonly path: string } | { readonly problem: string } {
-  const path = PATHS_BY_SPELLING.get(canonicalName(name))
+  const path = pathOfKey(name)
   const removal = removalOf(name)
   if (removal !== undefined) return { problem: removal }
   if (path === undefined) {

@@ -1,159 +1,86 @@
 // SPDX-License-Identifier: Apache-2.0
-// Admin routes for users. A change is answered once it applies to the clients of all brokers.
-
-import * as z from 'zod'
+// Serves users and the decision about anonymous clients. A change is answered once it applies to the clients of all brokers.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { type ApiRoute, firstOf, LIMIT_QUERY, listOf, route, tenantRoute } from '#contract/http/route'
-import { SOURCE } from '#contract/resource/fields'
+import { bareHashOf } from '#base/password'
+import { userNameOf } from '#base/text/saslprep'
+import { type ApiRoute, firstOf, invalidField, plannedRoute } from '#contract/http/route'
+import type { Binding, ItemPlan } from '#contract/resource/binding'
+import type { ItemOf } from '#contract/resource/resource'
+import { planChange, resourceRoutes } from '#contract/resource/resource-routes'
+import { ANONYMOUS_ACCESS, USERS } from '#contract/resource/users'
 import type { AccessPreviews } from '../security/access-previews.ts'
 import { type ManagedSecurity, requireAllowable } from '../security/managed-security.ts'
-import { splitTags, type User, type UserService } from '../security/user-service.ts'
+import { checkUser, type FoundUser, type User, type UserService } from '../security/user-service.ts'
+import type { UserEntry } from '../security/user-table.ts'
 
-const NAME = z.string().min(1).max(1024)
-const TAGS = z.array(z.string()).describe("RabbitMQ's tags: management, policymaker, monitoring or administrator.")
-const NEW_TAGS = z
-  .union([z.array(z.string()).max(32), z.string().max(1024).transform(splitTags)])
-  .describe(`${TAGS.description} A list, or one string with commas.`)
-const RESTRICTED = z.boolean().describe('The user may do only what its RabbitMQ permissions grant.')
-const HAS_SIGNING_KEY = z.boolean().describe('RocketMQ clients can log in with a signature alone.')
-const SIGNING_KEY = z
-  .boolean()
-  .describe("Store a key that verifies RocketMQ's signatures. Needs the password. Default: true if the cluster serves RocketMQ.")
-const LINK = z.boolean().describe('The user may link an edge to this cluster.')
-const USER = z
-  .object({
-    username: z.string(),
-    superuser: z.boolean(),
-    link: LINK.optional(),
-    tags: TAGS,
-    restricted: RESTRICTED,
-    signingKey: HAS_SIGNING_KEY,
-    source: SOURCE,
-  })
-  .meta({ id: 'User' })
+type Item = ItemOf<typeof USERS>
 
-const PASSWORD = z.string().min(1).max(1024)
+const hashesOf = ({ passwordHash, secondHash }: Pick<Item, 'passwordHash' | 'secondHash'> = {}) => ({
+  ...(passwordHash !== undefined && { passwordHash: bareHashOf(passwordHash) }),
+  ...(secondHash !== undefined && { secondHash: bareHashOf(secondHash) }),
+})
+
+const attributesOf = ({ userName, superuser = false, link = false, tags = [] }: UserEntry) => ({
+  username: userNameOf(userName),
+  superuser,
+  link,
+  tags: [...new Set(tags)].sort(),
+})
+
+const clusterUser = (entry: UserEntry | undefined): FoundUser | undefined => entry && { entry, source: 'cluster' }
 
 export function userRoutes(users: UserService, previews: AccessPreviews, anonymousCount: () => Promise<number>): readonly ApiRoute[] {
-  const common = { tag: 'Users', role: 'admin' } as const
-  const requireDecision = async (allowAnonymous: boolean | undefined): Promise<void> => {
-    if (allowAnonymous === undefined && users.awaitsFirstUser) throw firstUser(await anonymousCount())
-  }
-  return [
-    tenantRoute(
-      {
-        ...common,
-        method: 'get',
-        path: '/users',
-        summary: 'List users',
-        role: 'viewer',
-        query: z.object({ ...LIMIT_QUERY, username: z.string().optional().describe('Part of the user name.') }),
-        reply: listOf(USER),
-      },
-      async ({ query: { limit, username = '' } }) =>
-        firstOf(
-          users.list().filter(({ name }) => name.includes(username)),
-          limit,
-          shownUser,
-        ),
-    ),
-    tenantRoute(
-      {
-        ...common,
-        method: 'post',
-        path: '/users',
-        summary: 'Create a user',
-        body: z
-          .strictObject({
-            username: NAME,
-            password: PASSWORD.optional(),
-            passwordHash: z.string().optional().describe('In place of the password, as `robustmq --hash-password` writes it.'),
-            superuser: z.boolean().default(false).describe('A superuser bypasses the ACL.'),
-            link: LINK.optional(),
-            tags: NEW_TAGS.optional(),
-            signingKey: SIGNING_KEY.optional(),
-            allowAnonymous: z.boolean().optional().describe('Required with the first user: whether anonymous clients may still connect.'),
-          })
-          .meta({ examples: [{ username: 'meter-7', password: 'correct horse', allowAnonymous: true }] }),
-        reply: USER,
-        failures: [ERROR_CODES.conflict],
-        risk: 'access',
-        preview: async ({ body: { username, allowAnonymous, ...change } }) => {
-          await requireDecision(allowAnonymous)
-          return previews.createUser(username, change, allowAnonymous)
-        },
-      },
-      async ({ body: { username, allowAnonymous, ...change } }) => {
-        await requireDecision(allowAnonymous)
-        return shownUser(await users.create(username, change, { allowAnonymous }))
-      },
-    ),
-    ...changeRoutes(users, previews),
-  ]
+  return resourceRoutes<typeof USERS, FoundUser>(USERS, {
+    all: () => users.ofCluster(),
+    find: ({ username }) => users.find(username),
+    itemOf: ({ entry, source }) => ({ ...attributesOf(entry), ...(source === 'cluster' && hashesOf(entry)) }),
+    show: (found) => shown(users.describe(found)),
+    list: ({ limit, username = '' }) =>
+      firstOf(
+        users.list().filter(({ name }) => name.includes(username)),
+        limit,
+        shown,
+      ),
+    merge: (update, current) => ({ ...attributesOf(current?.entry ?? { userName: update.username }), ...update }) as Item,
+    // The two hashes are given or kept together.
+    check: (item, { current, operation }) => {
+      if (operation === undefined && (item.passwordHash ?? current) === undefined)
+        throw invalidField('body.passwordHash', 'required for a new user; see robustmq --hash-password')
+      const isKept = (item.passwordHash ?? item.secondHash) === undefined && current?.source === 'cluster'
+      return { ...attributesOf(checkUser(item.username, item)), ...hashesOf(isKept ? current.entry : item) }
+    },
+    plan: async ({ username, passwordHash, secondHash, ...attributes }, current, { operation, options }) => {
+      const { allowAnonymous, ...secrets } = options
+      if (operation === undefined && users.isInAFile(username))
+        throw new PlatformError(ERROR_CODES.conflict, `the configuration file or amqp.definitions_file has a user '${username}'`)
+      if (operation === 'create' && allowAnonymous === undefined && users.awaitsFirstUser) throw firstUser(await anonymousCount())
+      const before = current && changeable(current)
+      const isKept = before !== undefined && before.passwordHash === passwordHash && before.secondHash === secondHash
+      const change = { ...attributes, ...secrets, ...(!isKept && { passwordHash, secondHash }) }
+      const commit = users.plan(username, change, before, { allowAnonymous })
+      return {
+        effects: () => previews.setUser(username, change, before, allowAnonymous),
+        commit: (guard) => commit((stored) => guard(clusterUser(stored))),
+      }
+    },
+    planDeletion: (current) => {
+      const { userName } = changeable(current)
+      return {
+        effects: () => previews.deleteUser(userName),
+        commit: (guard) => users.remove(userName, (stored) => guard(clusterUser(stored))),
+      }
+    },
+    afterWrite: () => users.applyChanges(),
+  })
 }
 
-function changeRoutes(users: UserService, previews: AccessPreviews): readonly ApiRoute[] {
-  const common = { tag: 'Users', role: 'admin', params: z.object({ username: NAME }), failures: [ERROR_CODES.notFound] } as const
-  return [
-    tenantRoute(
-      {
-        ...common,
-        method: 'put',
-        path: '/users/{username}',
-        summary: 'Change the password, role or tags of a user',
-        body: z
-          .strictObject({
-            password: PASSWORD.optional(),
-            passwordHash: z.string().optional(),
-            superuser: z.boolean().optional(),
-            link: LINK.optional(),
-            tags: NEW_TAGS.optional(),
-            signingKey: SIGNING_KEY.optional(),
-          })
-          .meta({ examples: [{ password: 'correct horse' }] }),
-        reply: USER,
-        risk: 'access',
-        preview: ({ params: { username }, body }) => previews.updateUser(username, body),
-      },
-      async ({ params: { username }, body }) => shownUser(await users.update(username, body)),
-    ),
-    tenantRoute(
-      {
-        ...common,
-        method: 'delete',
-        path: '/users/{username}',
-        summary: 'Delete a user and its permissions; its clients are disconnected',
-        risk: 'access',
-        preview: ({ params: { username } }) => previews.deleteUser(username),
-      },
-      ({ params: { username } }) => users.delete(username),
-    ),
-  ]
+function changeable({ entry, source }: FoundUser): UserEntry {
+  if (source === 'cluster') return entry
+  throw new PlatformError(ERROR_CODES.notFound, `the user '${entry.userName}' is defined in the configuration file, and only changed there`)
 }
 
-/** Only for `default`: an anonymous client reaches another tenant only through a listener of that tenant. */
-export const anonymousRoutes = (managed: ManagedSecurity, previews: AccessPreviews): readonly ApiRoute[] =>
-  [true, false].map((isAllowed) =>
-    route(
-      {
-        method: isAllowed ? 'put' : 'delete',
-        path: '/anonymous-access',
-        tag: 'Users',
-        summary: isAllowed ? 'Accept anonymous clients' : 'Refuse and disconnect anonymous clients',
-        role: 'admin',
-        risk: 'access',
-        preview: async () => previews.setAnonymous(isAllowed),
-      },
-      async () => {
-        if (isAllowed) requireAllowable(previews.state.file)
-        await managed.setAllowAnonymous(isAllowed)
-        await managed.applyEverywhere()
-      },
-    ),
-  )
-
-const shownUser = ({ name, superuser, link, tags, isRestricted, hasSigningKey, source }: User) => ({
+const shown = ({ name, superuser, link, tags, isRestricted, hasSigningKey, source }: User) => ({
   username: name,
   superuser,
   ...(link && { link }),
@@ -170,3 +97,34 @@ const firstUser = (anonymousCount: number): PlatformError =>
     `this is the first user. From now on user names and passwords are checked. Say what becomes of clients without a user name, of which ${anonymousCount} are connected: ` +
       'send the request again with "allowAnonymous": true to let them in as before, or false to refuse them and disconnect those that are connected',
   )
+
+export function anonymousRoutes(managed: ManagedSecurity, previews: AccessPreviews): readonly ApiRoute[] {
+  const plan = (isAllowed: boolean | undefined, current: boolean | undefined): ItemPlan<boolean> => {
+    if (isAllowed) requireAllowable(previews.state.file)
+    return {
+      effects: () => previews.setAnonymous(isAllowed),
+      // The first user of the same resource file erases an acceptance that was left without users. That is no conflict.
+      commit: (guard) => managed.setAllowAnonymous(isAllowed, (stored) => guard(stored ?? (current || undefined))),
+    }
+  }
+  const binding: Binding<typeof ANONYMOUS_ACCESS, boolean> = {
+    all: () => (managed.decisionInEffect === undefined ? [] : [managed.decisionInEffect]),
+    find: () => managed.readAllowAnonymous(),
+    itemOf: (allowed) => ({ allowed }),
+    list: () => ({ data: [], meta: {} }),
+    plan: ({ allowed }, current) => plan(allowed, current),
+    planDeletion: (current) => plan(undefined, current),
+    afterWrite: () => managed.applyEverywhere(),
+  }
+  const { path, tag, role, risk } = ANONYMOUS_ACCESS
+  const decide = (method: 'put' | 'delete', allowed: boolean, summary: string): ApiRoute =>
+    plannedRoute({ method, path, tag, summary, role, risk }, async ({ caller, condition }) => {
+      const { effects, commit } = await planChange(ANONYMOUS_ACCESS, binding, { operation: 'put', fields: { allowed }, caller, condition })
+      return { effects, commit: async () => void (await commit()) }
+    })
+  return [
+    ...resourceRoutes(ANONYMOUS_ACCESS, binding),
+    decide('put', true, 'Accept anonymous clients'),
+    decide('delete', false, 'Refuse and disconnect anonymous clients'),
+  ]
+}

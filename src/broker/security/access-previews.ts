@@ -1,37 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
 // The effects of changing users, ACL rules and the configuration. Each preview builds the settings that its change would leave, and compares
-// them with the current ones. It changes nothing, and fails where its change would.
+// them with the current ones. It changes nothing.
 import type { Config } from '#base/config/schema'
 import { readRule } from '#base/config/security-table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import { userNameOf } from '#base/text/saslprep'
-import type { ConfigChange } from '#contract/change/config-change'
+import type { ConfigChange, ConfigPreviews } from '#contract/change/config-change'
 import type { Effect } from '#contract/change/effect'
 import { listNames } from '#contract/change/name-list'
 import type { MetaClient } from '#contract/client/meta-client'
 import { bestEffort, ESTIMATE_MS_MAX, widening } from '#contract/http/preview'
 import type { AccessChecker } from './access-checker.ts'
 import { AccessPolicy } from './access-policy.ts'
-import { ANONYMOUS_OVERRULED, SET_ACL_DEFAULT } from './access-warnings.ts'
+import { ANONYMOUS_OVERRULED, ANONYMOUS_REFUSED, ANONYMOUS_SETTING, SET_ACL_DEFAULT } from './access-warnings.ts'
 import { loginsOf } from './listener-logins.ts'
 import { loginEffects, privilegeEffects } from './login-effects.ts'
-import {
-  type ManagedSecurity,
-  mergeSecurity,
-  requireAllowable,
-  ruleNamesOf,
-  type StoredRule,
-  type StoredSecurity,
-} from './managed-security.ts'
+import { type ManagedSecurity, mergeSecurity, ruleNamesOf, type StoredRule, type StoredSecurity } from './managed-security.ts'
 import type { PermissionRecord } from './permission-record.ts'
 import { shadowingEffects, wideningEffects } from './rule-effects.ts'
 import { spellingProblems } from './rule-spelling.ts'
 import type { Security } from './security.ts'
 import { lacksAclDefault, type SecuritySettings } from './security-settings.ts'
 import { mayDenySubscriptions, subscriptionEffects, UNCHECKED_MEMORY_SESSIONS, UNCHECKED_SESSIONS } from './subscription-effects.ts'
-import { checkCredentials, hasCredentials, type UserChange, type UserService } from './user-service.ts'
+import type { UserChange, UserService } from './user-service.ts'
 import type { UserEntry } from './user-table.ts'
 
 export interface AccessPreviewDeps {
@@ -55,6 +47,15 @@ export interface AccessState {
 
 const noEffect = (message: string): Effect => ({ kind: 'no-effect', message })
 
+const ANONYMOUS_UNDECIDED: Effect = {
+  kind: 'notice',
+  message: 'the first user does not lock out anonymous clients: they stay accepted until they are refused',
+}
+const NO_SIGNING_KEY: Effect = {
+  kind: 'notice',
+  message: "a hash gives no signing key, so the user's RocketMQ clients need a security token until robustmq ctl users update --password",
+}
+
 const withEntry = <Value>(entries: ReadonlyMap<string, Value>, name: string, value: Value | undefined): ReadonlyMap<string, Value> => {
   const changed = new Map(entries)
   if (value === undefined) changed.delete(name)
@@ -74,44 +75,40 @@ export class AccessPreviews {
     return { config: config(), file: settingsOf(), stored: managed.stored }
   }
 
-  async createUser(name: string, change: UserChange, allowAnonymous: boolean | undefined): Promise<readonly Effect[]> {
+  /** `before` is undefined for a new user. */
+  async setUser(userName: string, change: UserChange, before: UserEntry | undefined, allowAnonymous?: boolean): Promise<readonly Effect[]> {
     const { users, managed } = this.#deps
-    users.requireNew(name)
-    checkCredentials(change)
+    if (users.get(userName)?.source === 'file')
+      return [noEffect(`the configuration file also has a user '${userName}', whose password and role apply instead`)]
     const { file, stored } = this.state
     const isOverruled = allowAnonymous === true && file.isAnonymousRefused
     const allowsAnonymous = (isOverruled ? undefined : allowAnonymous) ?? managed.decisionForNewUsers
-    const effects = await this.#ofStored({ users: withUser(stored.users, { userName: userNameOf(name) }, change), allowsAnonymous })
-    return isOverruled ? [...effects, noEffect(ANONYMOUS_OVERRULED)] : effects
-  }
-
-  async updateUser(name: string, change: UserChange): Promise<readonly Effect[]> {
-    const { users, managed } = this.#deps
-    if (hasCredentials(change)) checkCredentials(change)
-    const before = await users.stored(name)
-    if (users.get(name)?.source !== 'file') return await this.#ofStored({ users: withUser(managed.users.entries, before, change) })
-    return [noEffect(`the configuration file also has a user '${name}', whose password and role apply instead`)]
+    const isUndecided = users.awaitsFirstUser && allowsAnonymous === undefined && file.allowAnonymous
+    return [
+      ...(await this.#ofStored({ users: withUser(stored.users, before ?? { userName }, change), allowsAnonymous })),
+      ...(isOverruled ? [noEffect(ANONYMOUS_OVERRULED)] : []),
+      ...(isUndecided ? [ANONYMOUS_UNDECIDED] : []),
+      ...(users.lacksSigningKey(change) ? [NO_SIGNING_KEY] : []),
+    ]
   }
 
   async deleteUser(name: string): Promise<readonly Effect[]> {
     const { users, managed, security } = this.#deps
-    await users.stored(name)
     if (users.get(name)?.source === 'file') return [noEffect(`the configuration file also has a user '${name}', who can still log in`)]
-    const remaining = withEntry(managed.users.entries, userNameOf(name), undefined)
-    const effects = await this.#ofStored({ users: remaining, isRefusalPermanent: true })
+    const effects = await this.#ofStored({ users: withEntry(managed.users.entries, name, undefined), isRefusalPermanent: true })
     if (!security.hasOtherLogins) return effects
     return [...effects, ...widening(`a certificate or an authentication source that knows '${name}' can log in under that name`)]
   }
 
-  async setAnonymous(isAllowed: boolean): Promise<readonly Effect[]> {
+  /** Undefined leaves the decision to the configuration. */
+  async setAnonymous(isAllowed: boolean | undefined): Promise<readonly Effect[]> {
     const { security } = this.#deps
     const { config, file, stored } = this.state
-    if (isAllowed) requireAllowable(file)
     const change = { allowsAnonymous: isAllowed, isRefusalPermanent: true }
     const settings = mergeSecurity(file, { ...stored, ...change })
     if (isAllowed && !settings.allowAnonymous)
       return [noEffect('while the cluster stores no user, anonymous clients also need security.allow_anonymous = true')]
-    if (isAllowed) return await this.#ofStored(change)
+    if (isAllowed !== false) return await this.#ofStored(change)
     const open = loginsOf(config, new AccessPolicy({ ...settings, users: [], acl: [] }, security.claims)).filter(
       (one) => one.allowsAnonymous,
     )
@@ -170,12 +167,18 @@ export class AccessPreviews {
     return await this.#ofSubscriptions(config, mergeSecurity(file, stored), mergeSecurity(file, { ...stored, bindings }))
   }
 
-  async ofConfig({ after: config, isSet }: ConfigChange): Promise<readonly Effect[]> {
+  /** The effective security.allow_anonymous, if the cluster's decision differs from the configuration. */
+  overruledSettings(): ReturnType<ConfigPreviews['overruled']> {
+    const { file, stored } = this.state
+    const { allowAnonymous, anonymousSetting: source } = mergeSecurity(file, stored)
+    return allowAnonymous === file.allowAnonymous ? [] : [{ path: ANONYMOUS_SETTING, value: String(allowAnonymous), source }]
+  }
+
+  async ofConfig({ after: config, isSet, paths }: ConfigChange): Promise<readonly Effect[]> {
     const before = this.state
     const file = this.#deps.settingsOf(config, isSet)
-    const isOverruled = file.isAnonymousRefused && mergeSecurity(file, before.stored).allowAnonymous
-    const overruled = noEffect('anonymous clients stay accepted, as the cluster has stored; run robustmq ctl anonymous refuse')
-    return [...(await this.between(before, { ...before, config, file })), ...(isOverruled ? [overruled] : [])]
+    const isOverruled = paths.includes(ANONYMOUS_SETTING) && file.allowAnonymous && !mergeSecurity(file, before.stored).allowAnonymous
+    return [...(await this.between(before, { ...before, config, file })), ...(isOverruled ? [noEffect(ANONYMOUS_REFUSED)] : [])]
   }
 
   async between(before: AccessState, after: AccessState): Promise<readonly Effect[]> {

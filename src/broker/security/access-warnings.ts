@@ -13,6 +13,11 @@ export const PASSWORDS_UNCHECKED = 'no user is left, so a client with any name a
 export const ANONYMOUS_OVERRULED =
   'anonymous clients stay refused, because security.allow_anonymous is set to false; remove that setting first'
 
+export const ANONYMOUS_SETTING = 'security.allow_anonymous'
+
+export const ANONYMOUS_REFUSED =
+  'anonymous clients stay refused, because the cluster has stored a refusal; run robustmq ctl anonymous allow'
+
 export const SET_ACL_DEFAULT = 'set security.acl_default to "deny" or "allow"'
 
 export class AccessWarnings {

@@ -5,28 +5,10 @@ import { KAFKA_TOPIC_NAME } from '#base/config/section/kafka-schema'
 import { filterLevels } from '#base/filter-relation'
 import { isInNetwork, parseIpAddress, parseIpNetwork } from '#base/ip-network'
 import { userNameOf } from '#base/text/saslprep'
+import { ACL_ENUMS } from '#contract/resource/kafka-acls'
 import type { Principal } from './access-rule.ts'
 
-const ENUMS = {
-  resourceType: ['topic', 'group', 'cluster', 'transactionalId'],
-  patternType: ['literal', 'prefixed'],
-  operation: [
-    'all',
-    'read',
-    'write',
-    'create',
-    'delete',
-    'alter',
-    'describe',
-    'clusterAction',
-    'describeConfigs',
-    'alterConfigs',
-    'idempotentWrite',
-  ],
-  permission: ['allow', 'deny'],
-} as const
-
-export type AclBinding = { readonly [Field in keyof typeof ENUMS]: (typeof ENUMS)[Field][number] } & {
+export type AclBinding = { readonly [Field in keyof typeof ACL_ENUMS]: (typeof ACL_ENUMS)[Field][number] } & {
   /** The literal name '*' matches every resource of the type. */
   readonly name: string
   /** A user name, ANONYMOUS_USER or '*'. */
@@ -43,7 +25,7 @@ export type BindingVerdict = 'allow' | 'deny' | 'unlisted' | 'unbound'
 
 export function readBinding(value: unknown): AclBinding | undefined {
   const fields = (value ?? {}) as Readonly<Record<string, unknown>>
-  const hasEnums = Object.entries<readonly unknown[]>(ENUMS).every(([field, values]) => values.includes(fields[field]))
+  const hasEnums = Object.entries<readonly unknown[]>(ACL_ENUMS).every(([field, values]) => values.includes(fields[field]))
   return hasEnums && ['name', 'user', 'host'].every((field) => typeof fields[field] === 'string') ? (value as AclBinding) : undefined
 }
 

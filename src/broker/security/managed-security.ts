@@ -3,13 +3,15 @@
 // with its configuration file.
 
 import { withTimeout } from '#base/async/deadline'
+import { SECURITY } from '#base/config/section/security-schema'
 import { readRule } from '#base/config/security-table'
 import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
 import type { ClusterTable, ClusterTables, SerialTable, VersionedTable } from '#contract/client/cluster/cluster-table'
 import type { StoredSecrets } from '#contract/client/cluster/stored-secrets'
-import { ANONYMOUS_OVERRULED } from './access-warnings.ts'
+import type { Guard } from '#contract/resource/binding'
+import { ANONYMOUS_OVERRULED, ANONYMOUS_REFUSED, ANONYMOUS_SETTING } from './access-warnings.ts'
 import { type AclBinding, readBinding } from './acl-bindings.ts'
 import { type Ban, readBan } from './ban-list.ts'
 import { importedUserOf, PERMISSIONS_ORDER, type PermissionRecord, readPermissionRecord } from './permission-record.ts'
@@ -55,6 +57,7 @@ export class ManagedSecurity {
   /** Has an entry once a broker has served clients that log in by signature. */
   readonly #signatureLogins: ClusterTable<boolean>
   #servesSignatureLogins = false
+  #importedRules: ReadonlyMap<string, readonly string[]> | undefined
   readonly #clock: Clock
   readonly #changed: () => Promise<void>
   readonly #awaitOthers: () => Promise<void>
@@ -73,7 +76,7 @@ export class ManagedSecurity {
     this.bindings = tables.serialTable('kafka-acls', readBinding)
     this.rules = tables.versionedTable(RULES_TABLE, readStoredRule)
     this.bans = tables.table('mqtt-bans', readBan)
-    this.#anonymousSetting = tables.table('mqtt-anonymous', readFlag)
+    this.#anonymousSetting = tables.table(ANONYMOUS_TABLE, readFlag)
     this.#signatureLogins = tables.table('signature-logins', readFlag)
     this.#clock = clock
     this.#changed = changed
@@ -82,13 +85,22 @@ export class ManagedSecurity {
 
   /** Resolves when the tables have loaded. */
   async start(): Promise<void> {
-    const others = [this.permissions, this.rules, this.bindings, this.bans, this.#anonymousSetting, this.#signatureLogins]
-    await Promise.all([this.users.watch((names) => this.#onUsersChanged(names)), ...others.map((table) => table.watch(this.scheduleApply))])
+    const others = [this.permissions, this.bindings, this.bans, this.#anonymousSetting, this.#signatureLogins]
+    await Promise.all([
+      this.users.watch((names) => this.#onUsersChanged(names)),
+      this.rules.watch(() => this.#onRulesChanged()),
+      ...others.map((table) => table.watch(this.scheduleApply)),
+    ])
   }
 
   #onUsersChanged(names: readonly string[]): void {
     this.#pendingUsers ??= new Set()
     for (const name of names) this.#pendingUsers.add(name)
+    this.scheduleApply()
+  }
+
+  #onRulesChanged(): void {
+    this.#importedRules = undefined
     this.scheduleApply()
   }
 
@@ -101,9 +113,23 @@ export class ManagedSecurity {
     return this.#anonymousSetting.entries.get(ANONYMOUS_KEY)
   }
 
-  async setAllowAnonymous(allowed: boolean): Promise<void> {
-    await this.#anonymousSetting.put(ANONYMOUS_KEY, allowed)
-    if (!allowed) await this.makeRefusalPermanent()
+  /** The decision that the cluster has now. */
+  readAllowAnonymous(): Promise<boolean | undefined> {
+    return this.#anonymousSetting.read(ANONYMOUS_KEY)
+  }
+
+  /** Undefined leaves the decision to the configuration. */
+  async setAllowAnonymous(allowed: boolean | undefined, guard?: Guard<boolean>): Promise<void> {
+    await this.#anonymousSetting.update(ANONYMOUS_KEY, (stored) => {
+      guard?.(stored)
+      return allowed
+    })
+    if (allowed === false) await this.makeRefusalPermanent()
+  }
+
+  /** Undefined for a decision that has ended with the last user. */
+  get decisionInEffect(): boolean | undefined {
+    return this.users.entries.size > 0 || this.refusesAnonymousPermanently ? this.allowsAnonymous : undefined
   }
 
   /** An allow applies only while the cluster has users. One that is left without them must not return with the next user. */
@@ -184,11 +210,13 @@ export class ManagedSecurity {
 
   /** The names of the stored rules that stand for imported permissions, by user. */
   importedRules(): ReadonlyMap<string, readonly string[]> {
+    if (this.#importedRules !== undefined) return this.#importedRules
     const byUser = new Map<string, string[]>()
     for (const [name, { table }] of this.rules.entries) {
       const user = importedUserOf(name, table)
       if (user !== undefined) byUser.set(user, [...(byUser.get(user) ?? []), name])
     }
+    this.#importedRules = byUser
     return byUser
   }
 
@@ -215,10 +243,21 @@ export class ManagedSecurity {
   }
 }
 
+const ANONYMOUS_TABLE = 'mqtt-anonymous'
 /** Whether anonymous clients are allowed while managed users exist. */
 const ANONYMOUS_KEY = 'allowed'
 /** Set if a refusal also holds without users. Without it, a refusal ends with the last user. */
 const PERMANENT_KEY = 'permanent'
+
+/** Says why a runtime override would have no effect. It reads the table, so that nodes of every role can answer. */
+export async function obstacleToOverride(
+  tables: Pick<ClusterTables, 'readEntry'>,
+  path: string,
+  text: string,
+): Promise<string | undefined> {
+  if (path !== ANONYMOUS_SETTING || SECURITY.entries.allowAnonymous.parseText(text) !== true) return undefined
+  return (await tables.readEntry(ANONYMOUS_TABLE, ANONYMOUS_KEY)) === false ? ANONYMOUS_REFUSED : undefined
+}
 
 /** Throws conflict if the configuration overrules allowing anonymous clients. */
 export function requireAllowable({ isAnonymousRefused }: SecuritySettings): void {

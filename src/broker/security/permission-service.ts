@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads and changes RabbitMQ permissions, for the admin API, the management API and imports. A change resolves once it applies to the
 // clients of all brokers. Virtual hosts belong to AMQP, so callers check that they exist.
-import { Semaphore } from '#base/async/semaphore'
 import { readUser } from '#base/config/security-table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { NamePattern, PATTERN_RULE } from '#base/text/name-pattern'
 import { userNameOf } from '#base/text/saslprep'
 import { RequestProblem } from '#contract/http/route'
+import type { Guard } from '#contract/resource/binding'
 import type { ManagedSecurity } from './managed-security.ts'
 import { emptyRecord, type PermissionRecord, type TopicPermission, type VhostPermission } from './permission-record.ts'
 
@@ -16,27 +16,36 @@ const READ_DEADLINE_MS = 10_000
 export const RECORD_BYTES_MAX = 200 * 1024
 const ATTEMPTS_MAX = 20
 
+type Patterns = Readonly<Record<string, string>>
+
 export type UserPermission = VhostPermission & { readonly user: string }
+
+/** Undefined is a user without a record. */
+export type RecordEdit = (record: PermissionRecord | undefined, userName: string) => PermissionRecord | undefined
 
 /** Replaces or, without `patterns`, removes the permission in a virtual host. */
 export const withPermission =
-  (vhost: string, patterns: Omit<VhostPermission, 'vhost'> | undefined) =>
-  (record: PermissionRecord): PermissionRecord => ({
-    ...record,
-    permissions: [...record.permissions.filter((one) => one.vhost !== vhost), ...(patterns ? [{ vhost, ...patterns }] : [])],
-  })
+  (vhost: string, patterns: Omit<VhostPermission, 'vhost'> | undefined): RecordEdit =>
+  (current, userName) => {
+    const record = current ?? (patterns && emptyRecord(userName))
+    const added = patterns ? [{ vhost, ...patterns }] : []
+    return record && { ...record, permissions: [...record.permissions.filter((one) => one.vhost !== vhost), ...added] }
+  }
 
+/** Like `withPermission`. A removal without `exchange` applies to all exchanges. */
 export const withTopicPermission =
-  (permission: TopicPermission) =>
-  (record: PermissionRecord): PermissionRecord => ({
-    ...record,
-    topicPermissions: [...record.topicPermissions.filter(isOtherThan(permission.vhost, permission.exchange)), permission],
-  })
+  (vhost: string, exchange: string | undefined, patterns: Pick<TopicPermission, 'write' | 'read'> | undefined): RecordEdit =>
+  (current, userName) => {
+    const record = current ?? (patterns && emptyRecord(userName))
+    const isKept = (one: TopicPermission): boolean => one.vhost !== vhost || one.exchange !== (exchange ?? one.exchange)
+    const added = patterns && exchange !== undefined ? [{ vhost, exchange, ...patterns }] : []
+    return record && { ...record, topicPermissions: [...record.topicPermissions.filter(isKept), ...added] }
+  }
 
 export class PermissionService {
   readonly #managed: ManagedSecurity
-  /** The changes of one node would only make each other retry. */
-  readonly #changes = new Semaphore(1)
+  /** By user name. Concurrent changes of one record would only make each other retry. */
+  readonly #lastWrites = new Map<string, Promise<unknown>>()
 
   constructor(managed: ManagedSecurity) {
     this.#managed = managed
@@ -58,49 +67,50 @@ export class PermissionService {
     )
   }
 
-  get(vhost: string, user: string): UserPermission | undefined {
-    return this.list({ vhost, user })[0]
+  /** The record that the cluster has now. */
+  async read(user: string): Promise<PermissionRecord | undefined> {
+    await this.#managed.permissions.upToDate(READ_DEADLINE_MS)
+    return this.recordOf(user)
   }
 
-  /** Throws if the user cannot be given these patterns. */
-  check(user: string, patterns: Readonly<Record<string, string>>): void {
-    checkPatterns(patterns)
-    const userName = userNameOf(user)
-    const reading = readUser({ userName, password: 'unused' })
-    if (reading.kind === 'refused') throw new RequestProblem(reading.problems.map(({ text }) => ({ field: 'user', message: text })))
+  /** Validates an edit that stores the `granted` patterns, if any. The returned function writes it, and returns the previous record. */
+  plan(user: string, edit: RecordEdit, granted?: Patterns) {
+    const userName = granted === undefined ? userNameOf(user) : checkGrant(user, granted)
     // Their last rule denies everything, so a new permission would have no effect.
-    const rules = this.#managed.importedRules().get(userName)
+    const rules = granted && this.#managed.importedRules().get(userName)
     if (rules !== undefined)
       throw new PlatformError(
         ERROR_CODES.conflict,
         `the imported permissions of '${userName}' are stored as ACL rules; import the definitions again to convert them, or delete the rules ${rules.join(', ')}`,
       )
+    return (guard?: Guard<PermissionRecord>) =>
+      this.#afterOthers(userName, () =>
+        this.store(userName, (record) => {
+          guard?.(record)
+          return edit(record, userName)
+        }),
+      )
   }
 
   /** Returns whether the permission is new. Rejects with RequestProblem if a pattern is unsupported. */
   async put(vhost: string, user: string, { configure, write, read }: Omit<VhostPermission, 'vhost'>): Promise<boolean> {
-    this.check(user, { configure, write, read })
-    const before = await this.#extend(user, withPermission(vhost, { configure, write, read }))
+    const before = await this.#change(user, withPermission(vhost, { configure, write, read }), { configure, write, read })
     return before?.permissions.some((one) => one.vhost === vhost) !== true
   }
 
   /** Returns whether the permission existed. The user stays restricted when its last one is deleted. */
   async delete(vhost: string, user: string): Promise<boolean> {
-    const isKept = (one: VhostPermission): boolean => one.vhost !== vhost
-    const before = await this.#change(user, (record) => record && { ...record, permissions: record.permissions.filter(isKept) })
-    return before?.permissions.every(isKept) === false
+    const before = await this.#change(user, withPermission(vhost, undefined))
+    return before?.permissions.some((one) => one.vhost === vhost) === true
   }
 
   async putTopic(vhost: string, user: string, { exchange, write, read }: Omit<TopicPermission, 'vhost'>): Promise<void> {
-    this.check(user, { write, read })
-    await this.#extend(user, withTopicPermission({ vhost, exchange, write, read }))
+    await this.#change(user, withTopicPermission(vhost, exchange, { write, read }), { write, read })
   }
 
-  /** Without `exchange`, deletes all of the user's topic permissions in the virtual host. Returns whether one existed. */
-  async deleteTopic(vhost: string, user: string, exchange: string | undefined): Promise<boolean> {
-    const isKept = isOtherThan(vhost, exchange)
-    const before = await this.#change(user, (record) => record && { ...record, topicPermissions: record.topicPermissions.filter(isKept) })
-    return before?.topicPermissions.every(isKept) === false
+  /** Without `exchange`, deletes all of the user's topic permissions in the virtual host. */
+  async deleteTopic(vhost: string, user: string, exchange: string | undefined): Promise<void> {
+    await this.#change(user, withTopicPermission(vhost, exchange, undefined))
   }
 
   /** Deletes all permissions in a virtual host. */
@@ -123,11 +133,6 @@ export class PermissionService {
     await this.#managed.applyEverywhere()
   }
 
-  /** Deletes the user's record, so that only the ACL applies to it. Returns whether it had one. */
-  async lift(user: string): Promise<boolean> {
-    return (await this.#change(user, () => undefined)) !== undefined
-  }
-
   /**
    * Replaces a record by compare-and-set, and returns the previous one. Checks no pattern, and leaves it to the caller to apply the
    * change.
@@ -145,24 +150,25 @@ export class PermissionService {
     throw new PlatformError(ERROR_CODES.conflict, `the permissions of '${userName}' keep being changed by others; try again`)
   }
 
-  async #change(user: string, change: Parameters<PermissionService['store']>[1]): Promise<PermissionRecord | undefined> {
-    const before = await this.#changes.run(() => this.store(user, change))
+  async #change(user: string, edit: RecordEdit, granted?: Patterns): Promise<PermissionRecord | undefined> {
+    const before = await this.plan(user, edit, granted)()
     await this.#managed.applyEverywhere()
     return before
   }
 
-  async #extend(user: string, change: (record: PermissionRecord) => PermissionRecord): Promise<PermissionRecord | undefined> {
-    const userName = userNameOf(user)
-    return await this.#change(userName, (record) => change(record ?? emptyRecord(userName)))
+  async #afterOthers<T>(userName: string, write: () => Promise<T>): Promise<T> {
+    const written = (this.#lastWrites.get(userName) ?? Promise.resolve()).then(write, write)
+    this.#lastWrites.set(userName, written)
+    try {
+      return await written
+    } finally {
+      if (this.#lastWrites.get(userName) === written) this.#lastWrites.delete(userName)
+    }
   }
 }
 
-const isOtherThan =
-  (vhost: string, exchange: string | undefined) =>
-  (one: TopicPermission): boolean =>
-    one.vhost !== vhost || one.exchange !== (exchange ?? one.exchange)
-
-function checkPatterns(patterns: Readonly<Record<string, string>>): void {
+/** Returns the name as it is stored. Throws RequestProblem if no user can have it, or a pattern is unsupported. */
+export function checkGrant(user: string, patterns: Patterns): string {
   const problems = Object.entries(patterns).flatMap(([name, source]) =>
     new NamePattern(source).unsupported.slice(0, 1).map((part) => ({
       field: `body.${name}`,
@@ -170,4 +176,8 @@ function checkPatterns(patterns: Readonly<Record<string, string>>): void {
     })),
   )
   if (problems.length > 0) throw new RequestProblem(problems)
+  const userName = userNameOf(user)
+  const reading = readUser({ userName, password: 'unused' })
+  if (reading.kind === 'read') return userName
+  throw new RequestProblem(reading.problems.map(({ text }) => ({ field: 'user', message: text })))
 }

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads and changes users, for the admin API, the management API, imports and Kafka's SCRAM requests. Every stored credential is made by
-// `credentialsOf`, or is a SCRAM verifier, and passes `#entryOf`.
+// `credentialsOf`.
 
+import { must } from '#base/assert'
 import { readUser } from '#base/config/security-table'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -11,6 +12,7 @@ import {
   HASH_EXPECTED,
   hashScramPair,
   hashWithScrypt,
+  isScramPair,
   parseStoredPassword,
   SALT_BYTES,
   verifyPassword,
@@ -20,7 +22,8 @@ import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
 import { signingKeyOf } from '#base/secret/signing-key'
 import { DEFAULT_TENANT_NAME } from '#base/tenant-name'
 import { userNameOf } from '#base/text/saslprep'
-import { RequestProblem } from '#contract/http/route'
+import { invalidField, RequestProblem } from '#contract/http/route'
+import type { Guard } from '#contract/resource/binding'
 import type { ManagedSecurity } from './managed-security.ts'
 import { emptyRecord } from './permission-record.ts'
 import type { PermissionService } from './permission-service.ts'
@@ -43,11 +46,18 @@ export interface User {
   readonly hasSigningKey: boolean
 }
 
+export interface FoundUser {
+  readonly entry: UserEntry
+  readonly source: User['source']
+}
+
 /** What is left out stays as it is. A new user needs a password or a hash. */
 export interface UserChange {
   readonly password?: string | undefined
   /** In a format of `parseStoredPassword`. */
   readonly passwordHash?: string | undefined
+  /** With `passwordHash`, the hash for the other SCRAM mechanism. */
+  readonly secondHash?: string | undefined
   /** Whether to store a signing key with `password`; by default, if the cluster serves RocketMQ. False alone removes the key. */
   readonly signingKey?: boolean | undefined
   readonly superuser?: boolean | undefined
@@ -56,7 +66,7 @@ export interface UserChange {
 }
 
 export interface NewUserOptions {
-  /** Whether anonymous clients may still connect. Required with the first user. */
+  /** Whether anonymous clients may still connect. Without it, a first user leaves that to the configuration. */
   readonly allowAnonymous?: boolean | undefined
   /** The user can do nothing until it is given permissions, as in RabbitMQ. */
   readonly isRestricted?: boolean | undefined
@@ -78,12 +88,14 @@ export interface UserServiceDeps {
   readonly claims: Pick<TenantClaims, 'own' | 'prefixProblem'>
 }
 
-/** RabbitMQ's tools write the tags of a user as one string. */
-export const splitTags = (text: string): string[] => text.split(/[\s,]+/).filter((tag) => tag !== '')
-
 export class UserService {
+  /** The users that amqp.definitions_file lists. Requests may change them, but a resource file leaves them alone. */
+  readonly ofDefinitionsFile = new Set<string>()
   readonly #deps: UserServiceDeps
   readonly #fileIndexes = new WeakMap<UserSettings, ReadonlyMap<string, UserEntry>>()
+  /** Count the writes that may have withdrawn access, and those of them that all brokers have applied. */
+  #withdrawals = 0
+  #confirmedWithdrawals = 0
 
   constructor(deps: UserServiceDeps) {
     this.#deps = deps
@@ -100,15 +112,42 @@ export class UserService {
   list(): readonly User[] {
     const { managed, settings } = this.#deps
     return [
-      ...Array.from(managed.users.entries.values(), (user) => this.#describe(user, 'cluster')),
-      ...settings().users.map((user) => this.#describe(user, 'file')),
+      ...Array.from(managed.users.entries.values(), (entry) => this.describe({ entry, source: 'cluster' })),
+      ...settings().users.map((entry) => this.describe({ entry, source: 'file' })),
     ]
   }
 
   get(name: string): User | undefined {
     const ofFile = this.#ofFile(name)
-    const user = ofFile ?? this.#deps.managed.users.entries.get(userNameOf(name))
-    return user && this.#describe(user, ofFile === undefined ? 'cluster' : 'file')
+    const entry = ofFile ?? this.#deps.managed.users.entries.get(userNameOf(name))
+    return entry && this.describe({ entry, source: ofFile === undefined ? 'cluster' : 'file' })
+  }
+
+  /** Whether the configuration file or amqp.definitions_file has the user. */
+  isInAFile(userName: string): boolean {
+    return this.#ofFile(userName) !== undefined || this.ofDefinitionsFile.has(userName)
+  }
+
+  /** The cluster's users that no file has. */
+  *ofCluster(): Iterable<FoundUser> {
+    for (const [name, entry] of this.#deps.managed.users.entries) if (!this.isInAFile(name)) yield { entry, source: 'cluster' }
+  }
+
+  /** The user that the cluster has now, even if the file hides it. Otherwise the file's. */
+  async find(name: string): Promise<FoundUser | undefined> {
+    const stored = await this.#deps.managed.users.read(userNameOf(name))
+    const entry = stored ?? this.#ofFile(name)
+    return entry && { entry, source: stored === undefined ? 'file' : 'cluster' }
+  }
+
+  describe({ entry: { userName, password, signingKey, superuser = false, link = false, tags = [] }, source }: FoundUser): User {
+    const isRestricted = this.#deps.permissions.recordOf(userName) !== undefined
+    return { name: userName, superuser, link, tags, source, isRestricted, hasSigningKey: (password ?? signingKey) !== undefined }
+  }
+
+  /** Whether the change leaves the user without the signing key that its clients may need. */
+  lacksSigningKey({ passwordHash, signingKey }: UserChange): boolean {
+    return passwordHash !== undefined && signingKey === undefined && this.#deps.hasSignatureLogins()
   }
 
   /** Says why no user can have this name. */
@@ -116,48 +155,55 @@ export class UserService {
     return this.#deps.claims.prefixProblem(name)
   }
 
-  /** Throws conflict if the name is taken or reserved. */
-  requireNew(name: string): void {
-    const userName = userNameOf(name)
-    this.#requireNotInFile(userName)
-    if (this.#deps.managed.users.entries.has(userName)) throw taken(userName)
+  /** Creates or changes a user, and returns whether it is new. The caller applies the change. */
+  async put(name: string, change: UserChange, options: NewUserOptions = {}): Promise<boolean> {
+    if (this.#ofFile(name) !== undefined)
+      throw new PlatformError(ERROR_CODES.conflict, `the configuration file has a user '${userNameOf(name)}'`)
+    const current = await this.#deps.managed.users.read(userNameOf(name))
+    await this.plan(name, change, current, options)()
+    return current === undefined
+  }
+
+  /**
+   * Validates the creation or change of a user, and returns the function that writes it. A password that is the current one keeps the
+   * user's clients connected.
+   */
+  plan(name: string, change: UserChange, current: UserEntry | undefined, { allowAnonymous, isRestricted = false }: NewUserOptions) {
+    const { managed, permissions, hasOtherLogins } = this.#deps
+    const { userName } = checkUser(name, change)
     const conflict = this.nameConflict(userName)
     if (conflict !== undefined) throw new PlatformError(ERROR_CODES.conflict, conflict)
+    const isNew = current === undefined
+    const hasCredentials = isNew || (change.password ?? change.passwordHash) !== undefined || change.signingKey === true
+    if (hasCredentials) checkCredentials(change)
+    if (!isNew && this.#splitsPair(current, change))
+      throw invalidField('body.secondHash', 'this is a hash of the previous password, which would stay valid; replace or remove it')
+    return async (guard?: Guard<UserEntry>): Promise<void> => {
+      const fresh = hasCredentials ? await this.credentialsOf(change) : undefined
+      const isReplaced = fresh !== undefined && (isNew || !(await this.#isCurrent(current, fresh, change)))
+      const key = fresh !== undefined || change.signingKey === false ? { signingKey: fresh?.signingKey, encrypted: undefined } : {}
+      // Otherwise a new user withdraws nothing, and other brokers read it at its first login.
+      const refusesAnonymous = managed.users.entries.size === 0 || (allowAnonymous === false && managed.allowsAnonymous !== false)
+      let mayWithdraw = refusesAnonymous || isRestricted || hasOtherLogins()
+      if (isNew && isRestricted) await permissions.store(userName, (record) => record ?? emptyRecord(userName))
+      if (isNew) await this.decideAnonymous(allowAnonymous)
+      await managed.users.update(userName, (stored) => {
+        guard?.(stored)
+        mayWithdraw ||= stored !== undefined
+        const before = stored ?? current
+        const { superuser = before?.superuser, link = before?.link, tags = before?.tags } = change
+        return entryOf(userName, isReplaced ? fresh : { ...before, ...key }, { superuser, link, tags })
+      })
+      if (mayWithdraw) this.#withdrawals++
+    }
   }
 
-  /** The cluster's user of this name, even if the file hides it. Rejects with notFound. */
-  async stored(name: string): Promise<UserEntry> {
-    const { users } = this.#deps.managed
-    await users.refresh(userNameOf(name))
-    const user = users.entries.get(userNameOf(name))
-    if (user === undefined) throw noUser(name)
-    return user
-  }
-
-  /** Creates or changes a user. Returns whether it is new. */
-  async put(name: string, change: UserChange, options: NewUserOptions = {}): Promise<boolean> {
-    this.#requireNotInFile(name)
-    await this.#deps.managed.users.refresh(userNameOf(name))
-    const isNew = this.get(name) === undefined
-    await (isNew ? this.create(name, change, options) : this.update(name, change))
-    return isNew
-  }
-
-  /** Rejects with conflict if the name is taken, or if `allowAnonymous` is missing for the first user. */
-  async create(name: string, change: UserChange, { allowAnonymous, isRestricted = false }: NewUserOptions = {}): Promise<User> {
-    const { managed, permissions } = this.#deps
-    const userName = userNameOf(name)
-    this.requireNew(userName)
-    if (allowAnonymous === undefined && this.awaitsFirstUser)
-      throw new PlatformError(ERROR_CODES.conflict, 'this is the first user; create it with `robustmq ctl users create`')
-    const user = this.#entryOf(userName, await this.credentialsOf(change), change)
-    if (isRestricted) await permissions.store(userName, (record) => record ?? emptyRecord(userName))
-    // Otherwise a new user withdraws nothing, and other brokers read it at its first login.
-    const mayWithdraw = managed.users.entries.size === 0 || (allowAnonymous === false && managed.allowsAnonymous !== false)
-    await this.decideAnonymous(allowAnonymous)
-    if (!(await managed.users.add(userName, user))) throw taken(userName)
-    await (mayWithdraw || isRestricted || this.#deps.hasOtherLogins() ? managed.applyEverywhere() : managed.applyNow())
-    return this.#describe(user, 'cluster')
+  /** Resolves when the writes so far apply on this node, and on all brokers if one may have withdrawn access. */
+  async applyChanges(): Promise<void> {
+    const withdrawals = this.#withdrawals
+    if (withdrawals === this.#confirmedWithdrawals) return await this.#deps.managed.applyNow()
+    await this.#deps.managed.applyEverywhere()
+    this.#confirmedWithdrawals = Math.max(this.#confirmedWithdrawals, withdrawals)
   }
 
   /** Call before adding users. An allow that the configuration overrules is left out. */
@@ -165,65 +211,41 @@ export class UserService {
     return this.#deps.managed.decideForNewUsers(allowAnonymous, this.#deps.settings())
   }
 
-  /** A password that is the current one keeps the user's clients connected. Rejects with notFound. */
-  async update(name: string, change: UserChange): Promise<User> {
-    const { managed } = this.#deps
-    const userName = userNameOf(name)
-    const fresh = hasCredentials(change) ? await this.credentialsOf(change) : undefined
-    const before = await this.stored(name)
-    const credentials =
-      fresh && ((await this.#isCurrent(before, fresh, change)) ? { ...before, signingKey: fresh.signingKey, encrypted: undefined } : fresh)
-    const kept = change.signingKey === false ? { ...before, signingKey: undefined, encrypted: undefined } : before
-    const user = await this.store(userName, credentials ?? kept, change)
-    await managed.applyEverywhere()
-    return this.#describe(user, 'cluster')
-  }
-
-  /** Deletes a user and its permissions, and disconnects its clients. Rejects with notFound. */
-  async delete(name: string): Promise<void> {
-    if (!(await this.remove(userNameOf(name)))) throw noUser(name)
-    await this.#deps.managed.applyEverywhere()
+  /**
+   * Deletes a user and its permissions. The caller applies the change. The permissions are emptied first and lifted last, so that an
+   * interruption leaves nothing for a later user of this name to inherit. A name that can still log in stays restricted.
+   */
+  async remove(userName: string, guard?: Guard<UserEntry>): Promise<void> {
+    const { managed, permissions, hasOtherLogins } = this.#deps
+    const current = await managed.users.read(userName)
+    guard?.(current)
+    if (current === undefined) return
+    await managed.makeRefusalPermanent()
+    const isInFile = this.#ofFile(userName) !== undefined
+    if (!isInFile) await permissions.store(userName, (record) => record && emptyRecord(userName))
+    await managed.users.update(userName, (stored) => void guard?.(stored))
+    this.#withdrawals++
+    if (!isInFile && !hasOtherLogins()) await permissions.store(userName, () => undefined)
   }
 
   /** Rejects as `checkCredentials` throws. */
   async credentialsOf(change: UserChange): Promise<StoredCredentials> {
     checkCredentials(change)
-    const { password, passwordHash = '', signingKey = this.#deps.hasSignatureLogins() } = change
-    return password === undefined ? { passwordHash: bareHashOf(passwordHash) } : await this.#hash(Buffer.from(password), signingKey)
+    const { password, passwordHash = '', secondHash, signingKey = this.#deps.hasSignatureLogins() } = change
+    if (password !== undefined) return await this.#hash(Buffer.from(password), signingKey)
+    return { passwordHash: bareHashOf(passwordHash), secondHash: secondHash && bareHashOf(secondHash) }
   }
 
-  /** Writes a new user, or returns false if the name is taken. The caller applies the change. */
+  /** Writes a new user of an import, or returns false if the name is taken. The caller applies the change. */
   insert(userName: string, credentials: StoredCredentials, change: UserChange): Promise<boolean> {
-    return this.#deps.managed.users.add(userName, this.#entryOf(userName, credentials, change))
+    return this.#deps.managed.users.add(userName, entryOf(userName, credentials, change))
   }
 
-  /** Writes a user, and keeps the role and tags that `change` leaves out. The caller applies the change. */
-  async store(userName: string, credentials: StoredCredentials, change: UserChange = {}): Promise<UserEntry> {
-    const { users } = this.#deps.managed
-    const before = users.entries.get(userName)
-    const user = this.#entryOf(userName, credentials, {
-      superuser: change.superuser ?? before?.superuser,
-      link: change.link ?? before?.link,
-      tags: change.tags ?? before?.tags,
-    })
-    await users.put(userName, user)
-    return user
-  }
-
-  /**
-   * Like `delete`, but the caller applies the change. The permissions are emptied first and lifted last, so that an interruption leaves
-   * nothing for a later user of this name to inherit. A name that can still log in stays restricted.
-   */
-  async remove(userName: string): Promise<boolean> {
-    const { managed, permissions, hasOtherLogins } = this.#deps
-    await managed.users.refresh(userName)
-    if (!managed.users.entries.has(userName)) return false
-    await managed.makeRefusalPermanent()
-    const isInFile = this.#ofFile(userName) !== undefined
-    if (!isInFile) await permissions.store(userName, (record) => record && emptyRecord(userName))
-    const isRemoved = await managed.users.remove(userName)
-    if (!isInFile && !hasOtherLogins()) await permissions.store(userName, () => undefined)
-    return isRemoved
+  /** Whether the change replaces only the first of two hashes that were made from one password. */
+  #splitsPair({ passwordHash = '', secondHash }: UserEntry, change: UserChange): boolean {
+    if (secondHash === undefined || change.secondHash !== secondHash || change.passwordHash === passwordHash) return false
+    const verifiers = [passwordHash, secondHash].map(parseStoredPassword).flatMap((stored) => (stored?.kind === 'scram' ? stored : []))
+    return isScramPair(this.#deps.ports.hashing, verifiers)
   }
 
   /** Whether `fresh` would only be the stored password with another salt. A hash of another kind or strength is replaced. */
@@ -248,62 +270,43 @@ export class UserService {
     return { passwordHash, secondHash, ...(isSigning && { signingKey: signingKeyOf(hashing, password) }) }
   }
 
-  #entryOf(
-    userName: string,
-    { passwordHash, secondHash, signingKey, encrypted }: StoredCredentials,
-    { superuser = false, link = false, tags = [] }: UserChange,
-  ): UserEntry {
-    const conflict = this.nameConflict(userName)
-    if (conflict !== undefined) throw new PlatformError(ERROR_CODES.conflict, conflict)
-    const reading = readUser({
-      userName,
-      passwordHash,
-      superuser,
-      ...(link && { link }),
-      ...(tags.length > 0 && { tags: [...new Set(tags)] }),
-    })
-    if (reading.kind === 'read') return { ...reading.row, secondHash, signingKey, encrypted }
-    throw new RequestProblem(
-      reading.problems.map(({ key, text }) => ({ field: `body.${key === 'userName' ? 'username' : key}`, message: text })),
-    )
-  }
-
-  #describe({ userName, password, signingKey, superuser = false, link = false, tags = [] }: UserEntry, source: User['source']): User {
-    const isRestricted = this.#deps.permissions.recordOf(userName) !== undefined
-    return { name: userName, superuser, link, tags, source, isRestricted, hasSigningKey: (password ?? signingKey) !== undefined }
-  }
-
   #ofFile(name: string): UserEntry | undefined {
     const users = this.#deps.settings().users
     const index = this.#fileIndexes.get(users) ?? new Map(users.map((user) => [userNameOf(user.userName), user]))
     this.#fileIndexes.set(users, index)
     return index.get(userNameOf(name))
   }
-
-  #requireNotInFile(name: string): void {
-    if (this.#ofFile(name) !== undefined)
-      throw new PlatformError(ERROR_CODES.conflict, `the configuration file has a user '${userNameOf(name)}'`)
-  }
 }
 
-export const hasCredentials = ({ password, passwordHash, signingKey }: UserChange): boolean =>
-  password !== undefined || passwordHash !== undefined || signingKey === true
+/** The user's name and attributes as they are stored. Throws RequestProblem if one of them, or a given hash, is invalid. */
+export function checkUser(name: string, change: UserChange): UserEntry {
+  const { passwordHash, secondHash, superuser = false, link = false, tags = [] } = change
+  const first = passwordHash === undefined ? undefined : parseStoredPassword(passwordHash)
+  if (passwordHash !== undefined && first === undefined) throw invalidField('body.passwordHash', `expected ${HASH_EXPECTED}`)
+  const second = secondHash === undefined ? undefined : parseStoredPassword(secondHash)
+  if (secondHash !== undefined && (first?.kind !== 'scram' || second?.kind !== 'scram' || first.digest === second.digest))
+    throw invalidField('body.secondHash', 'expected a SCRAM hash, with a passwordHash for the other SCRAM mechanism')
+  const attributes = { userName: userNameOf(name), superuser, ...(link && { link }), ...(tags.length > 0 && { tags: [...new Set(tags)] }) }
+  const reading = readUser({ ...attributes, password: 'unused' })
+  if (reading.kind === 'read') return attributes
+  throw new RequestProblem(
+    reading.problems.map(({ key, text }) => ({ field: `body.${key === 'userName' ? 'username' : key}`, message: text })),
+  )
+}
+
+const entryOf = (name: string, { passwordHash, secondHash, signingKey, encrypted }: StoredCredentials, change: UserChange): UserEntry => ({
+  ...checkUser(name, change),
+  passwordHash: must(passwordHash, 'a stored user has a hash'),
+  secondHash,
+  signingKey,
+  encrypted,
+})
 
 /** Throws RequestProblem unless exactly one of password and hash is given. */
-export function checkCredentials({ password, passwordHash, signingKey }: UserChange): void {
+function checkCredentials({ password, passwordHash, signingKey }: UserChange): void {
   if (signingKey === true && password === undefined)
-    throw new RequestProblem([{ field: 'body.signingKey', message: 'expected a password too: the key cannot be derived from a hash' }])
+    throw invalidField('body.signingKey', 'expected a password too: the key cannot be derived from a hash')
   if ((password === undefined) === (passwordHash === undefined) || password === '')
-    throw new RequestProblem([{ field: 'body.password', message: 'expected either password or passwordHash' }])
-  if (hasReference(password ?? '')) throw new RequestProblem([{ field: 'body.password', message: REFERENCE_REFUSED }])
-  if (passwordHash !== undefined && parseStoredPassword(passwordHash) === undefined)
-    throw new RequestProblem([{ field: 'body.passwordHash', message: `expected ${HASH_EXPECTED}` }])
+    throw invalidField('body.password', 'expected either password or passwordHash')
+  if (hasReference(password ?? '')) throw invalidField('body.password', REFERENCE_REFUSED)
 }
-
-const taken = (name: string): PlatformError => new PlatformError(ERROR_CODES.conflict, `there is a user '${name}' already`)
-
-const noUser = (name: string): PlatformError =>
-  new PlatformError(
-    ERROR_CODES.notFound,
-    `there is no user '${name}' that can be changed here; those of the configuration file are changed there`,
-  )

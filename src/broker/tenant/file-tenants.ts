@@ -103,7 +103,7 @@ export class FileTenants implements Component {
       await this.#table.set(name, (current) => {
         const conflict = current === undefined ? this.#conflictOf(name) : undefined
         if (conflict !== undefined) throw new PlatformError(ERROR_CODES.conflict, conflict)
-        return settings
+        return { settings }
       })
     } catch (error) {
       // A refused table is retried, which must not fill the log.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Stores the tenants in the root group. A deleted tenant's row moves to a key that is no valid name, so the name is free at once, and
 // the row stays until the tenant's data is erased.
+import { BatchedCall } from '#base/async/batched-call'
 import type { Component } from '#base/component'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
@@ -26,6 +27,15 @@ const isTenant = objectOf({
 const LAST_ID = '#last'
 const deletedKey = (id: TenantId): string => `#${id}`
 const READ_MS_MAX = 5_000
+/** Keeps a commit within the limits of a metadata transaction. */
+const WRITES_PER_COMMIT = 32
+
+interface TenantWrite {
+  readonly name: string
+  readonly change: (current: Tenant | undefined) => { readonly settings: TenantSettings; readonly state?: 'active' | 'suspended' }
+}
+
+type WriteOutcome = Tenant | { readonly error: unknown }
 
 /** These settings are stored beside the others. So is the `keepUnread` of release 0.4.0, which is kept for a rollback and not read. */
 type StoredTenant = Tenant & Pick<TenantSettings, 'countAllBytes' | 'exactMaxBytes'>
@@ -63,6 +73,10 @@ export async function readStoredTenants(stored: StoredValues): Promise<ReadonlyM
 
 export const noSuchTenant = (name: string): PlatformError => new PlatformError(ERROR_CODES.notFound, `there is no tenant '${name}'`)
 
+export function requireOtherThanDefault(name: string): void {
+  if (name === DEFAULT_TENANT_NAME) throw new PlatformError(ERROR_CODES.invalid, "the tenant 'default' has no settings")
+}
+
 export class TenantTable implements TenantDirectory, Component {
   readonly name = 'tenant table'
   readonly #clock: Clock
@@ -71,6 +85,8 @@ export class TenantTable implements TenantDirectory, Component {
   /** As of the last update, to find the id of a row that is gone. */
   readonly #byKey = new Map<string, Tenant>()
   readonly #listeners: ((id: TenantId) => void)[] = []
+  /** New tenants all write the last id, so their commits would make each other retry. */
+  readonly #writes = new BatchedCall((writes: readonly TenantWrite[]) => this.#writeAll(writes))
 
   constructor(clock: Clock, tables: ClusterTables) {
     this.#clock = clock
@@ -114,17 +130,35 @@ export class TenantTable implements TenantDirectory, Component {
     return this.#table.upToDate(READ_MS_MAX)
   }
 
-  /** Creates the tenant if necessary. `change` gets its current settings, and may be called again after a conflict. */
-  async set(name: string, change: (current: TenantSettings | undefined) => TenantSettings): Promise<Tenant> {
-    if (name === DEFAULT_TENANT_NAME) throw new PlatformError(ERROR_CODES.invalid, "the tenant 'default' has no settings")
-    for (;;) {
-      const current = this.named(name)
-      const settings = change(current?.settings)
+  /** Creates the tenant if necessary. `change` gets the current tenant, and may be called again after a conflict. */
+  async set(name: string, change: TenantWrite['change']): Promise<Tenant> {
+    const outcome = await this.#writes.add({ name, change })
+    if ('error' in outcome) throw outcome.error
+    return outcome
+  }
+
+  async #writeAll(writes: readonly TenantWrite[]): Promise<readonly WriteOutcome[]> {
+    const outcomes: WriteOutcome[] = []
+    while (outcomes.length < writes.length) {
+      const changes = new Map<string, Entry>()
+      const batch = writes.slice(outcomes.length, outcomes.length + WRITES_PER_COMMIT).map((write) => this.#stage(write, changes))
+      if (changes.size === 0 || (await this.#commit(changes))) outcomes.push(...batch)
+    }
+    return outcomes
+  }
+
+  #stage({ name, change }: TenantWrite, changes: Map<string, Entry>): WriteOutcome {
+    try {
+      const current = (changes.get(name) as Tenant | undefined) ?? this.named(name)
+      const { settings, state = current?.state ?? 'active' } = change(current)
       const knownArchives = [...new Set([...(current?.knownArchives ?? []), ...(settings.archives ?? [])])]
-      const tenant = { ...(current ?? this.#newTenant(name)), ...(knownArchives.length > 0 && { knownArchives }), settings }
-      const changes = new Map<string, Entry>([[name, tenant]])
+      const base = current ?? this.#newTenant(name, changes.get(LAST_ID) ?? this.#table.entries.get(LAST_ID))
+      const tenant = { ...base, ...(knownArchives.length > 0 && { knownArchives }), state, settings }
+      changes.set(name, tenant)
       if (current === undefined) changes.set(LAST_ID, tenant.id)
-      if (await this.#commit(changes)) return tenant
+      return tenant
+    } catch (error) {
+      return { error }
     }
   }
 
@@ -143,15 +177,14 @@ export class TenantTable implements TenantDirectory, Component {
   }
 
   /** Resolves with the tenant as it was. */
-  beginDeletion(name: string): Promise<Tenant> {
-    return this.#update(
-      name,
-      (tenant) =>
-        new Map<string, Tenant | undefined>([
-          [name, undefined],
-          [deletedKey(tenant.id), { ...tenant, state: 'deleting' }],
-        ]),
-    )
+  beginDeletion(name: string, guard?: (tenant: Tenant) => void): Promise<Tenant> {
+    return this.#update(name, (tenant) => {
+      guard?.(tenant)
+      return new Map<string, Tenant | undefined>([
+        [name, undefined],
+        [deletedKey(tenant.id), { ...tenant, state: 'deleting' }],
+      ])
+    })
   }
 
   /** Forgets a tenant whose data is erased. False if that must be repeated. */
@@ -159,8 +192,8 @@ export class TenantTable implements TenantDirectory, Component {
     return this.#commit(new Map([[deletedKey(id), undefined]]))
   }
 
-  #newTenant(name: string): Omit<Tenant, 'settings'> {
-    const last = this.#table.entries.get(LAST_ID)
+  #newTenant(name: string, last: Entry | undefined): Omit<Tenant, 'settings'> {
+    requireOtherThanDefault(name)
     const id = (typeof last === 'number' ? last : DEFAULT_TENANT) + 1
     if (id > TENANT_ID_MAX) throw new PlatformError(ERROR_CODES.quotaExceeded, `a cluster can create ${TENANT_ID_MAX} tenants in all`)
     return { id, name, state: 'active', isUsed: false, hasCurrentDefaults: true, createdAtMs: Math.floor(this.#clock.realtime()) }

@@ -1,20 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
-// Admin routes that create, change, suspend and delete tenants.
-
+// Serves tenants. A change is answered once every node enforces it.
 import * as z from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { TENANT_NAME, TENANT_NAME_EXPECTED } from '#base/tenant-name'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import type { Effect } from '#contract/change/effect'
 import { type MemoryContents, memoryLossEffects, UNKNOWN_MEMORY_CONTENTS } from '#contract/change/memory-contents'
 import type { Tenant, TenantSettings } from '#contract/client/tenant-directory'
 import { lossOf, type PreviewContext, widening } from '#contract/http/preview'
-import { type ApiRoute, canSeeTenant, JSON_VALUE, PAGE_QUERY, pageOf, RequestProblem, route, TIME } from '#contract/http/route'
+import { type ApiRoute, type AuditDetails, canSeeTenant, invalidField, plannedRoute } from '#contract/http/route'
+import type { ItemOf } from '#contract/resource/resource'
+import { resourceRoutes, shownSchemaOf } from '#contract/resource/resource-routes'
+import { TENANTS } from '#contract/resource/tenants'
 import type { SettingsCheck } from './archive-grants.ts'
 import { settingsEffects } from './tenant-effects.ts'
-import { changeSettings, type SettingsTable, tableOfSettings } from './tenant-settings.ts'
-import { noSuchTenant, type TenantTable } from './tenant-table.ts'
+import { changeSettings, tableOfSettings } from './tenant-settings.ts'
+import { noSuchTenant, requireOtherThanDefault, type TenantTable } from './tenant-table.ts'
+
+type Item = ItemOf<typeof TENANTS>
 
 export interface TenantsAdminDeps {
   readonly table: TenantTable
@@ -26,206 +29,131 @@ export interface TenantsAdminDeps {
   readonly creationNotices: readonly Effect[]
   readonly storedBytes: (id: Tenant['id']) => Promise<number>
   readonly memoryContents: (id: Tenant['id']) => Promise<MemoryContents>
+  readonly passBarrier: () => Promise<void>
 }
 
-const SETTINGS = z
-  .record(z.string(), JSON_VALUE)
-  .describe('Keys and values of a [[tenant]] table. Replies give sizes in bytes.')
-  .meta({ examples: [{ connections: 5000, byte_rate: '10MiB' }] })
+/** Requests give no `state`, and keep the tenant's. */
+const itemWith = (name: string, state: Tenant['state'] | undefined, settings: TenantSettings): Item => ({
+  name,
+  state: state === 'suspended' ? state : 'active',
+  settings: Object.fromEntries(Object.entries(tableOfSettings(settings)).sort(([a], [b]) => (a < b ? -1 : 1))),
+})
 
-const TENANT = z
-  .object({
-    name: z.string(),
-    id: z.number().int().describe('Never reused. Lists of logs and groups show it.'),
-    state: z.enum(['active', 'suspended', 'deleting']),
-    createdAt: TIME,
-    settings: SETTINGS,
-  })
-  .meta({ id: 'Tenant' })
-
-const ONE = {
-  tag: 'Tenants',
-  path: '/tenants/{name}',
-  role: 'admin',
-  params: z.object({ name: z.string().regex(TENANT_NAME, `expected ${TENANT_NAME_EXPECTED}`) }),
-  failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
-} as const
-
-export const tenantRoutes = (deps: TenantsAdminDeps): readonly ApiRoute[] => [
-  ...readRoutes(deps),
-  createRoute(deps),
-  setRoute(deps, 'put', 'Create a tenant, or replace its settings'),
-  setRoute(deps, 'patch', 'Create a tenant, or change some of its settings; null removes one'),
-  ...suspendRoutes(deps),
-  deleteRoute(deps),
-]
-
-const readRoutes = ({ table }: TenantsAdminDeps): readonly ApiRoute[] => [
-  route(
-    {
-      method: 'get',
-      path: '/tenants',
-      tag: 'Tenants',
-      summary: 'List the tenants other than `default`',
-      role: 'viewer',
-      tenancy: 'aware',
-      query: z.object(PAGE_QUERY),
-      reply: pageOf(TENANT),
+export function tenantRoutes(deps: TenantsAdminDeps): readonly ApiRoute[] {
+  const { table } = deps
+  const refuseIfInFile = (name: string): void => {
+    if (deps.isInFile(name)) throw new PlatformError(ERROR_CODES.conflict, `the tenant '${name}' is defined in the configuration file`)
+  }
+  const routes = resourceRoutes<typeof TENANTS, Tenant>(TENANTS, {
+    all: () => [...table.all()].filter(({ name, state }) => state !== 'deleting' && !deps.isInFile(name)),
+    find: async ({ name }, caller) => {
+      await table.upToDate()
+      return canSeeTenant(caller, name) ? table.named(name) : undefined
     },
-    async ({ query: { limit, after = '' }, caller }) => {
+    itemOf: ({ name, state, settings }) => itemWith(name, state, settings),
+    show,
+    list: ({ limit = Number.POSITIVE_INFINITY, after = '' }, caller) => {
       const visible = [...table.all()].filter(({ name }) => canSeeTenant(caller, name))
       const rest = visible.filter((tenant) => cursorOf(tenant) > after).sort((a, b) => (cursorOf(a) < cursorOf(b) ? -1 : 1))
       const last = rest.length > limit ? rest[limit - 1] : undefined
-      return { data: rest.slice(0, limit).map(toReply), meta: { next: last && cursorOf(last), total: visible.length } }
+      return { data: rest.slice(0, limit).map(show), meta: { next: last && cursorOf(last), total: visible.length } }
     },
-  ),
-  route(
-    { ...ONE, method: 'get', summary: 'Show a tenant', role: 'viewer', tenancy: 'aware', reply: TENANT },
-    async ({ params: { name }, caller }) => {
-      const tenant = canSeeTenant(caller, name) ? table.named(name) : undefined
-      if (tenant === undefined) throw noSuchTenant(name)
-      return toReply(tenant)
+    merge: ({ name, settings = {} }, current) => itemWith(name, current?.state, changeSettings(name, current?.settings ?? {}, settings)),
+    check: ({ name, state, settings }, { current }) => {
+      requireOtherThanDefault(name)
+      const after = changeSettings(name, {}, settings)
+      deps.checkSettings(current?.settings, after)
+      return itemWith(name, state ?? current?.state, after)
     },
-  ),
-]
-
-interface SettingsRequest {
-  readonly method: 'post' | 'put' | 'patch'
-  readonly name: string
-  readonly settings: SettingsTable
+    plan: ({ name, state, settings: given }, current) => {
+      refuseIfInFile(name)
+      const conflict = current === undefined ? deps.conflictOf(name) : undefined
+      if (conflict !== undefined) throw new PlatformError(ERROR_CODES.conflict, conflict)
+      const settings = changeSettings(name, {}, given)
+      return {
+        effects: async (context) => [
+          ...(await settingsEffects(
+            name,
+            current,
+            settings,
+            async () => current && (await context.estimate(deps.storedBytes(current.id))),
+          )),
+          ...(current === undefined ? deps.creationNotices : await stateEffects(deps, current, state, context)),
+        ],
+        commit: (guard) =>
+          table.set(name, (stored) => {
+            guard(stored)
+            return { settings, state }
+          }),
+      }
+    },
+    planDeletion: (tenant, { operation, options: { confirm } }) => {
+      const { name } = tenant
+      if (operation === undefined)
+        throw new PlatformError(ERROR_CODES.conflict, `a file never deletes a tenant: run robustmq ctl tenants delete ${name}`)
+      if (confirm !== name) throw invalidField('query.confirm', `expected the name of the tenant, '${name}'`)
+      refuseIfInFile(name)
+      return { effects: (context) => deletionEffects(deps, tenant, context), commit: (guard) => table.beginDeletion(name, guard) }
+    },
+    afterWrite: deps.passBarrier,
+  })
+  return [...routes, ...suspendRoutes(deps)]
 }
 
-function settingsAfter(
-  deps: TenantsAdminDeps,
-  { method, name, settings }: SettingsRequest,
-  current: TenantSettings | undefined,
-): TenantSettings {
-  refuseIfInFile(deps, name)
-  const conflict = current === undefined ? deps.conflictOf(name) : method === 'post' ? `the tenant '${name}' exists already` : undefined
-  if (conflict !== undefined) throw new PlatformError(ERROR_CODES.conflict, conflict)
-  const after = changeSettings(name, (method === 'patch' && current) || {}, settings)
-  deps.checkSettings(current, after)
-  return after
-}
-
-async function previewSettings(deps: TenantsAdminDeps, request: SettingsRequest, { estimate }: PreviewContext): Promise<readonly Effect[]> {
-  const tenant = deps.table.named(request.name)
-  const after = settingsAfter(deps, request, tenant?.settings)
-  const size = async () => tenant && (await estimate(deps.storedBytes(tenant.id)))
-  const effects = await settingsEffects(request.name, tenant, after, size)
-  return tenant === undefined ? [...effects, ...deps.creationNotices] : effects
-}
-
-const storeSettings = async (deps: TenantsAdminDeps, request: SettingsRequest) =>
-  toReply(await deps.table.set(request.name, (current) => settingsAfter(deps, request, current)))
-
-const createRoute = (deps: TenantsAdminDeps): ApiRoute =>
-  route(
-    {
-      method: 'post',
-      path: '/tenants',
-      tag: 'Tenants',
-      summary: 'Create a tenant',
-      role: 'admin',
-      body: z.strictObject({ ...ONE.params.shape, settings: SETTINGS.default({}) }).meta({ examples: [{ name: 'acme' }] }),
-      reply: TENANT,
-      failures: [ERROR_CODES.conflict],
-      risk: 'both',
-      preview: (request) => previewSettings(deps, { method: 'post', ...request.body }, request),
-    },
-    ({ body }) => storeSettings(deps, { method: 'post', ...body }),
-  )
-
-const setRoute = (deps: TenantsAdminDeps, method: 'put' | 'patch', summary: string): ApiRoute =>
-  route(
-    {
-      ...ONE,
-      method,
-      summary,
-      body: z.strictObject({ settings: SETTINGS.default({}) }),
-      reply: TENANT,
-      risk: 'both',
-      preview: (request) => previewSettings(deps, { method, ...request.params, ...request.body }, request),
-    },
-    ({ params, body }) => storeSettings(deps, { method, ...params, ...body }),
-  )
-
-function suspendRoutes({ table, memoryContents }: TenantsAdminDeps): readonly ApiRoute[] {
-  const common = { ...ONE, path: '/tenants/{name}/suspend', reply: TENANT }
+/** These also apply to the tenants of the configuration file. */
+function suspendRoutes(deps: TenantsAdminDeps): readonly ApiRoute[] {
+  const { table } = deps
+  const before: AuditDetails['before'] = async (_, { params }) => ({ state: table.named(params['name'] ?? '')?.state })
+  const common = {
+    path: '/tenants/{name}/suspend',
+    tag: TENANTS.tag,
+    role: 'admin',
+    audit: 'repair',
+    auditDetails: { before },
+    params: z.object(TENANTS.key),
+    reply: shownSchemaOf(TENANTS),
+    failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
+  } as const
+  const planState = async (name: string, state: Item['state']) => {
+    await table.upToDate()
+    const tenant = table.named(name)
+    if (tenant === undefined) throw noSuchTenant(name)
+    return {
+      effects: (context: PreviewContext) => stateEffects(deps, tenant, state, context),
+      commit: async () => {
+        const changed = await table.setSuspended(name, state === 'suspended')
+        await deps.passBarrier()
+        return show(changed)
+      },
+    }
+  }
+  const summary = 'Suspend a tenant: disconnect its clients, drop its messages in memory, and pause its connectors and timers'
   return [
-    route(
-      {
-        ...common,
-        method: 'put',
-        summary: 'Suspend a tenant: disconnect its clients, drop its messages in memory, and pause its connectors and timers',
-        risk: 'data-loss',
-        preview: async ({ params: { name }, estimate }) => {
-          const { id, state, isUsed } = tenantNamed(table, name)
-          if (state !== 'active' || !isUsed) return []
-          return memoryLossEffects(`tenant '${name}'`, (await estimate(memoryContents(id))) ?? UNKNOWN_MEMORY_CONTENTS)
-        },
-      },
-      async ({ params: { name } }) => toReply(await table.setSuspended(name, true)),
-    ),
-    route(
-      {
-        ...common,
-        method: 'delete',
-        summary: 'Resume a suspended tenant',
-        risk: 'access',
-        preview: async ({ params: { name } }) =>
-          tenantNamed(table, name).state === 'suspended' ? widening(`the clients of tenant '${name}' may connect again`) : [],
-      },
-      async ({ params: { name } }) => toReply(await table.setSuspended(name, false)),
+    plannedRoute({ ...common, method: 'put', summary, risk: 'data-loss' }, ({ params }) => planState(params.name, 'suspended')),
+    plannedRoute({ ...common, method: 'delete', summary: 'Resume a suspended tenant', risk: 'access' }, ({ params }) =>
+      planState(params.name, 'active'),
     ),
   ]
 }
 
-function deleteRoute(deps: TenantsAdminDeps): ApiRoute {
-  const check = (name: string, confirm: string): void => {
-    if (confirm !== name) throw new RequestProblem([{ field: 'query.confirm', message: `expected the name of the tenant, '${name}'` }])
-    refuseIfInFile(deps, name)
-  }
-  return route(
-    {
-      ...ONE,
-      method: 'delete',
-      summary: 'Delete a tenant with all its data; it is listed as `deleting` until that is erased',
-      query: z.object({ confirm: z.string().describe("The tenant's name again.") }),
-      risk: 'data-loss',
-      preview: async ({ params: { name }, query, estimate }) => {
-        check(name, query.confirm)
-        const { id, knownArchives } = tenantNamed(deps.table, name)
-        const bytes = await estimate(deps.storedBytes(id))
-        const inArchives = `its objects in the archives ${knownArchives?.join(', ')} are deleted once no recovery point needs them`
-        return lossOf(
-          'data-loss',
-          `all messages, sessions, users and settings of tenant '${name}' are erased, and a backup cannot restore one tenant alone`,
-          bytes ? { bytes } : undefined,
-        ).concat(knownArchives === undefined ? [] : lossOf('data-loss', inArchives))
-      },
-    },
-    async ({ params: { name }, query }) => {
-      check(name, query.confirm)
-      await deps.table.beginDeletion(name)
-    },
-  )
+async function stateEffects(deps: TenantsAdminDeps, tenant: Tenant, after: Item['state'], { estimate }: PreviewContext) {
+  const { id, name, state, isUsed } = tenant
+  if (state === after) return []
+  if (after === 'active') return widening(`the clients of tenant '${name}' may connect again`)
+  return isUsed ? memoryLossEffects(`tenant '${name}'`, (await estimate(deps.memoryContents(id))) ?? UNKNOWN_MEMORY_CONTENTS) : []
 }
 
-function refuseIfInFile({ isInFile }: TenantsAdminDeps, name: string): void {
-  if (isInFile(name)) throw new PlatformError(ERROR_CODES.conflict, `the tenant '${name}' is defined in the configuration file`)
-}
-
-function tenantNamed(table: TenantTable, name: string): Tenant {
-  const tenant = table.named(name)
-  if (tenant === undefined) throw noSuchTenant(name)
-  return tenant
+async function deletionEffects({ storedBytes }: TenantsAdminDeps, { id, name, knownArchives }: Tenant, { estimate }: PreviewContext) {
+  const bytes = await estimate(storedBytes(id))
+  const erased = `all messages, sessions, users and settings of tenant '${name}' are erased, and a backup cannot restore one tenant alone`
+  const inArchives = `its objects in the archives ${knownArchives?.join(', ')} are deleted once no recovery point needs them`
+  return [...lossOf('data-loss', erased, bytes ? { bytes } : undefined), ...(knownArchives ? lossOf('data-loss', inArchives) : [])]
 }
 
 /** A deleted tenant may share its name with a new one. */
 const cursorOf = ({ name, id }: Tenant): string => `${name} ${id}`
 
-const toReply = ({ name, id, state, createdAtMs, settings }: Tenant) => ({
+const show = ({ name, id, state, createdAtMs, settings }: Tenant) => ({
   name,
   id,
   state,

@@ -74,11 +74,11 @@ const WRITTEN_COMMANDS: readonly Command[] = [
   ...CONTEXT_COMMANDS,
 ]
 
-/** A written command takes the place of the derived one for the same route, or with the same name. */
+/** A written command takes the place of the derived one for the same route. */
 const RESOURCE_COMMANDS = RESOURCES.flatMap((resource) =>
   operationsOf(resource).map(([operation]) => {
     const derived = resourceCommand(resource, operation)
-    return WRITTEN_COMMANDS.find(({ call, words }) => call === derived.call || words === derived.words) ?? derived
+    return WRITTEN_COMMANDS.find(({ call }) => call === derived.call) ?? derived
   }),
 )
 

@@ -2,6 +2,7 @@
 // A proposed change of the runtime overrides, as one node would apply it.
 import type { RuntimeValues } from '#base/config/runtime-keys'
 import type { Config } from '#base/config/schema'
+import type { EffectiveSetting } from '#base/config/text/render'
 import type { Effect } from './effect.ts'
 
 export interface ConfigChange {
@@ -21,6 +22,8 @@ export interface ConfigPreviews {
   readonly topics: ConfigPreview
   /** Only a broker's is used. */
   readonly access: ConfigPreview
+  /** The keys that stored data decides, in place of their configured value. */
+  readonly overruled: () => readonly Pick<EffectiveSetting, 'path' | 'value' | 'source'>[]
 }
 
 /** This node's configuration now, and with other overrides. Rejects with configInvalid. */

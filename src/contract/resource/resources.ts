@@ -4,18 +4,25 @@ import { ACL_RULES } from './acl-rules.ts'
 import { BINDINGS } from './amqp-bindings.ts'
 import { BANS } from './bans.ts'
 import { EXCHANGES } from './exchanges.ts'
+import { KAFKA_ACLS } from './kafka-acls.ts'
 import { KAFKA_GROUP_SETTINGS } from './kafka-group-settings.ts'
 import { KAFKA_QUOTAS } from './kafka-quotas.ts'
 import { KAFKA_TOPICS } from './kafka-topics.ts'
+import { PERMISSIONS, RESTRICTIONS, TOPIC_PERMISSIONS } from './permissions.ts'
 import { POLICIES } from './policies.ts'
 import { QUEUES } from './queues.ts'
 import type { Resource } from './resource.ts'
 import { ROCKETMQ_GROUPS } from './rocketmq-groups.ts'
+import { RUNTIME_SETTINGS } from './runtime-settings.ts'
+import { TENANTS } from './tenants.ts'
+import { ANONYMOUS_ACCESS, USERS } from './users.ts'
 import { VHOSTS } from './vhosts.ts'
 import { KAFKA_VIEWS, ROCKETMQ_TOPICS } from './views.ts'
 
 export const RESOURCES: readonly Resource[] = [
   // The cluster
+  RUNTIME_SETTINGS,
+  TENANTS,
 
   // Schemas and topics
 
@@ -34,9 +41,15 @@ export const RESOURCES: readonly Resource[] = [
   QUEUES,
   BINDINGS,
 
-  // Access
+  // Access. What limits a client comes before what admits it, so that an interrupted file leaves nobody with too much access (D-4621).
+  RESTRICTIONS,
+  TOPIC_PERMISSIONS,
+  PERMISSIONS,
+  KAFKA_ACLS,
   ACL_RULES,
   BANS,
+  USERS,
+  ANONYMOUS_ACCESS,
 
   // Connectors
 ]

@@ -5,16 +5,31 @@ import * as z from 'zod'
 import type { Compatibility } from '#base/compatibility/compatibility'
 import { validateRuntimeValues } from '#base/config/load'
 import { removalOf } from '#base/config/removed-keys'
-import { findRuntimeKey, needsRestart } from '#base/config/runtime-keys'
+import { findRuntimeKey, maskOverride, needsRestart, pathOfKey, type RuntimeValues } from '#base/config/runtime-keys'
 import { keysOf, SCHEMA, snakeCase, tablesOf } from '#base/config/schema'
 import { SUGGESTIONS_MAX } from '#base/config/text/nearest'
 import type { EffectiveSetting } from '#base/config/text/render'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { isUrl, MASK } from '#base/secret/mask'
+import { isJsonObject } from '#base/text/json'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { KV_LIMITS } from '#contract/client/kv-client'
 import type { PreviewContext } from '#contract/http/preview'
-import { type ApiRoute, type FieldProblem, JSON_VALUE, RequestProblem, route, TIME } from '#contract/http/route'
+import {
+  type ApiRoute,
+  type Caller,
+  type FieldProblem,
+  invalidField,
+  JSON_VALUE,
+  plannedRoute,
+  RequestProblem,
+  route,
+  TIME,
+} from '#contract/http/route'
+import type { Binding, Guard } from '#contract/resource/binding'
+import { planChange, resourceRoutes } from '#contract/resource/resource-routes'
+import { RUNTIME_SETTINGS } from '#contract/resource/runtime-settings'
 import type { ConfigEffects } from '../config/config-effects.ts'
 import { type ConfigVersion, overriding, type RuntimeConfig, type ValuesEdit } from '../config/runtime-config.ts'
 
@@ -54,37 +69,121 @@ const VERSION = CHANGED.extend({
 
 const COMMON = { tag: 'Configuration', role: 'admin' } as const
 
+const AUDITED_KEYS_MAX = 100
+
 const VALUES = z.record(z.string(), JSON_VALUE.nullable())
 const VALUES_TEXT = 'By key: a value as in the configuration file, or null to remove the override. The change is atomic.'
 
-/** `settings` returns this node's effective settings. */
-export function configRoutes(
-  settings: () => readonly EffectiveSetting[],
-  config: RuntimeConfig,
-  effects: ConfigEffects,
-  compatibility: Compatibility,
-): readonly ApiRoute[] {
-  const preview = async (edit: ValuesEdit, { isDryRun, estimate }: PreviewContext) => {
-    const proposed = config.propose(edit)
-    if (isDryRun) await config.validate(proposed.values)
-    return await effects.of(proposed, estimate)
+export interface ConfigAdminDeps {
+  /** This node's effective settings. */
+  readonly settings: () => readonly EffectiveSetting[]
+  /** The keys that stored data decides, in place of their configured value. */
+  readonly overruled: () => readonly Pick<EffectiveSetting, 'path' | 'value' | 'source'>[]
+  /** Says why stored data would overrule the override. */
+  readonly obstacleTo: (path: string, text: string) => Promise<string | undefined>
+  readonly config: RuntimeConfig
+  readonly effects: ConfigEffects
+  readonly compatibility: Compatibility
+  readonly passBarrier: () => Promise<void>
+}
+
+type Texts = RuntimeValues['values']
+
+/** The one plan of all changes. `commit` resolves with the new version. */
+async function planEdit({ config, effects }: ConfigAdminDeps, edit: ValuesEdit, caller: Caller) {
+  const proposed = config.propose(edit)
+  if (proposed.paths.length > 0) await config.validate(proposed.values)
+  return {
+    effects: ({ estimate }: PreviewContext) => effects.of(proposed, estimate),
+    commit: (guard?: Guard<Texts>) =>
+      config.commit((values) => {
+        guard?.(values)
+        return edit(values)
+      }, caller),
   }
+}
+
+/** An item has the credentials of its URLs masked. A masked value stands for the stored one. */
+function bindingOf(deps: ConfigAdminDeps): Binding<typeof RUNTIME_SETTINGS, Texts> {
+  const { config, settings, compatibility } = deps
+  const sorted = (entries: readonly (readonly [string, string])[]) => Object.fromEntries(entries.toSorted(([a], [b]) => (a < b ? -1 : 1)))
+  const isStored = (stored: Texts, path: string, value: unknown): boolean =>
+    Object.hasOwn(stored, path) && [stored[path], maskOverride(path, stored[path] ?? '')].includes(value as string)
+  const itemOf = (stored: Texts, changed: Texts = {}) => ({
+    values: sorted([
+      ...Object.entries(stored).map(([path, text]) => [path, maskOverride(path, text)] as const),
+      ...Object.entries(changed),
+    ]),
+  })
+  return {
+    all: () => config.versions.slice(0, 1).flatMap(({ values }) => (Object.keys(values).length === 0 ? [] : [values])),
+    find: async () => (await config.read()).values,
+    itemOf: (stored) => itemOf(stored),
+    list: () => ({ data: [], meta: {} }),
+    merge: async ({ values = {} }, current = {}) => {
+      const texts = textsOf(values, settings(), compatibility)
+      for (const [path, text] of texts) {
+        const obstacle = text === null ? undefined : await deps.obstacleTo(path, text)
+        if (obstacle !== undefined) throw new PlatformError(ERROR_CODES.conflict, `${path}: ${obstacle}`)
+      }
+      return { values: overriding(texts)(current) }
+    },
+    check: ({ values }, { current = {} }) => {
+      const given = Object.entries(values).filter(([path, value]) => !isStored(current, path, value))
+      const texts = [...textsOf(Object.fromEntries(given), settings(), compatibility)]
+      const changed = texts.flatMap(([path, text]) => (text === null || isStored(current, path, text) ? [] : [[path, text] as const]))
+      for (const [path, text] of changed)
+        if (isUrl(text) && text.includes(MASK))
+          throw invalidField(`body.values.${path}`, `'${MASK}' stands for the stored credentials, and none are stored for this URL`)
+      const named = new Set([...Object.keys(values), ...texts.flatMap(([path, text]) => (text === null ? [] : path))])
+      return itemOf(
+        Object.fromEntries(Object.entries(current).filter(([path]) => named.has(path) && values[path] !== null)),
+        Object.fromEntries(changed),
+      )
+    },
+    plan: ({ values }, _, { caller }) => {
+      const edit: ValuesEdit = (stored) =>
+        Object.fromEntries(Object.entries(values).map(([path, text]) => [path, String(isStored(stored, path, text) ? stored[path] : text)]))
+      return planEdit(deps, edit, caller)
+    },
+    planDeletion: (_, { caller }) => planEdit(deps, () => ({}), caller),
+    afterWrite: deps.passBarrier,
+  }
+}
+
+const keysIn = (body: unknown): readonly string[] =>
+  Object.keys(isJsonObject(body) && isJsonObject(body['values']) ? body['values'] : {})
+    .slice(0, AUDITED_KEYS_MAX)
+    .map((name) => pathOfKey(name) ?? name)
+
+export function configRoutes(deps: ConfigAdminDeps): readonly ApiRoute[] {
+  const { config } = deps
+  const binding = bindingOf(deps)
+  const change = { ...COMMON, reply: OUTCOME, risk: 'both', audit: 'repair' } as const
   return [
-    effectiveRoute(settings, config),
-    route(
+    effectiveRoute(deps),
+    ...resourceRoutes(RUNTIME_SETTINGS, binding),
+    plannedRoute(
       {
-        ...COMMON,
+        ...change,
         method: 'patch',
         path: '/config',
         summary: 'Set configuration keys on all nodes',
         body: z.object({ values: VALUES.describe(VALUES_TEXT) }).strict(),
-        reply: OUTCOME,
-        failures: [ERROR_CODES.notReady],
-        risk: 'both',
-        preview: async (request) => await preview(overriding(textsOf(request.body.values, settings(), compatibility)), request),
+        failures: [ERROR_CODES.notReady, ERROR_CODES.conflict, ERROR_CODES.preconditionFailed],
+        auditDetails: {
+          target: ({ body }) => `/config/${keysIn(body).join(',')}`,
+          before: async (_, { body }) => {
+            const keys = keysIn(body)
+            const changed = settingsInEffect(deps).filter(({ path }) => keys.includes(path))
+            return { values: Object.fromEntries(changed.map(({ path, value }) => [path, value.replace(/^"(.*)"$/s, '$1')])) }
+          },
+        },
       },
-      async ({ body: { values }, caller }) =>
-        outcomeOf(await config.commit(overriding(textsOf(values, settings(), compatibility)), caller)),
+      async ({ body: fields, caller, condition }) => {
+        const { effects, commit } = await planChange(RUNTIME_SETTINGS, binding, { operation: 'update', fields, caller, condition })
+        return { effects, commit: async () => outcomeOf((await commit()) as ConfigVersion) }
+      },
     ),
     route(
       {
@@ -104,24 +203,34 @@ export function configRoutes(
         })),
       }),
     ),
-    route(
+    plannedRoute(
       {
-        ...COMMON,
+        ...change,
         method: 'post',
         path: '/config/rollback',
         summary: 'Roll back to a version; version 0 has no runtime overrides',
         body: z.object({ version: z.number().int().min(0) }).strict(),
-        reply: OUTCOME,
         failures: [ERROR_CODES.notFound, ERROR_CODES.notReady],
-        risk: 'both',
-        preview: async (request) => await preview(config.rollingBack(request.body.version), request),
       },
-      async ({ body: { version }, caller }) => outcomeOf(await config.commit(config.rollingBack(version), caller)),
+      async ({ body: { version }, caller }) => {
+        const { effects, commit } = await planEdit(deps, config.rollingBack(version), caller)
+        const commitEverywhere = async () => {
+          const changed = await commit()
+          await deps.passBarrier()
+          return outcomeOf(changed)
+        }
+        return { effects, commit: commitEverywhere }
+      },
     ),
   ]
 }
 
-const effectiveRoute = (settings: () => readonly EffectiveSetting[], config: RuntimeConfig): ApiRoute =>
+function settingsInEffect({ settings, overruled }: ConfigAdminDeps): readonly EffectiveSetting[] {
+  const stored = new Map(overruled().map((setting) => [setting.path, setting]))
+  return settings().map((setting) => (stored.has(setting.path) ? { ...setting, ...stored.get(setting.path), origin: 'cluster' } : setting))
+}
+
+const effectiveRoute = (deps: ConfigAdminDeps): ApiRoute =>
   route(
     {
       ...COMMON,
@@ -133,9 +242,9 @@ const effectiveRoute = (settings: () => readonly EffectiveSetting[], config: Run
       reply: z.object({ data: z.array(SETTING) }),
     },
     async ({ query: { key } }) => {
-      const pendingRestart = config.afterRestart
+      const pendingRestart = deps.config.afterRestart
       const descriptions = describeKeys()
-      const shown = settings().filter(({ path }) => key === undefined || isWithin(path, key))
+      const shown = settingsInEffect(deps).filter(({ path }) => key === undefined || isWithin(path, key))
       return {
         data: shown.map((setting) => ({
           ...setting,

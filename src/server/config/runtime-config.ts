@@ -123,6 +123,15 @@ export class RuntimeConfig implements Component {
     return [...this.#versions.entries.values()].sort((a, b) => b.version - a.version)
   }
 
+  /** The overrides that the cluster has now. */
+  async read(): Promise<RuntimeValues> {
+    for (;;) {
+      const newest = this.versions[0] ?? NO_RUNTIME_VALUES
+      await this.#versions.refresh(nameOf(newest.version + 1))
+      if ((this.versions[0] ?? NO_RUNTIME_VALUES).version === newest.version) return newest
+    }
+  }
+
   /** Restores the overrides of an earlier version; version 0 has none. Throws notFound if it is not in the history. */
   rollingBack(version: number): ValuesEdit {
     const wanted = version === 0 ? NO_RUNTIME_VALUES : this.versions.find((kept) => kept.version === version)

@@ -57,6 +57,7 @@ test('the audit log of a node', async (context) => {
 
     await change('PATCH', '/config', { values: { 'log.level': 'debug' } })
     const config = await newest('action=config')
+    assert.equal(config.target, '/config/log.level')
     assert.deepEqual([config.before, config.after], [{ values: { 'log.level': 'info' } }, { values: { 'log.level': 'debug' } }])
     await change('PATCH', '/config', { values: { 'log.level': null } })
     assert.deepEqual(await auditEntries(node, 'api=node'), [])

@@ -31,8 +31,12 @@ const TIME = '2099-01-01T00:00:00Z'
 const samplesOf = (hookPort: number): Readonly<Record<string, Sample>> => ({
   users: { create: 'create it --link --tags monitoring', change: 'update it --superuser --tags management' },
   vhosts: { create: 'create it --description Trial --tag a --default-queue-type quorum', change: 'update it --description Other' },
-  permissions: { create: 'put it ^a ^b ^c --vhost it', change: 'put it .* .* .* --vhost it' },
-  'topic-permissions': { create: 'put it amq.topic ^a ^b --vhost it', change: 'put it amq.topic .* .* --vhost it' },
+  permissions: { create: 'put it ^a ^b ^c --vhost it', change: 'put it .* .* .* --vhost it', show: 'show it --vhost it' },
+  'topic-permissions': {
+    create: 'put it amq.topic ^a ^b --vhost it',
+    change: 'put it amq.topic .* .* --vhost it',
+    show: 'show it amq.topic --vhost it',
+  },
   'acl-rules': {
     create: 'put it deny publish a/# --order -2 --user it --group g --client-id c --ip 10.0.0.0/8 --qos 1 --no-retain',
     change: 'put it allow all b',

@@ -9,7 +9,7 @@ import { listEffective } from '#base/config/text/render'
 import { fitToDisk } from '#base/disk-limits'
 import { isPlatformError } from '#base/error'
 import type { Ports } from '#base/port/ports'
-import { RequestProblem, routeName } from '#contract/http/route'
+import { type ApiRoute, RequestProblem, routeName } from '#contract/http/route'
 import type { ProcessView } from '#server'
 import { PROTOCOLS } from '../../../roles/compose/messaging.ts'
 import type { ConfigResult } from '../../../roles/configuration/configuration.ts'
@@ -68,20 +68,25 @@ export class PreviewSimulation {
   /** Resolves with the probes reached, and throws on a violation. */
   async run(): Promise<ReadonlyMap<string, number>> {
     const { world } = this
-    await this.#cluster.run.start()
-    const installation: Installation = {
-      world,
-      network: this.#cluster.nodes.network,
-      settings: this.configuration,
-      ports: PORTS,
-      request: (...all) => this.#request(...all),
-    }
-    const run = new PreviewRun(installation, world.random.stream('changes'))
+    const run = new PreviewRun(await this.#start(), world.random.stream('changes'))
     world.schedule('check', undefined, RUN_MS_MAX, () =>
       world.fail(new LivenessBroken(['the run does not end', ...run.history].join('\n  '))),
     )
     await world.runUntil(run.run(this.#changes))
     return run.reached
+  }
+
+  /** Runs `work` in the node's process, in place of drawn changes. */
+  async runWith(work: (installation: Installation, routes: readonly ApiRoute[]) => Promise<void>): Promise<void> {
+    const installation = await this.#start()
+    const started = new Promise<void>((resolve) => this.world.schedule('client', this.#node.incarnation, 0, resolve))
+    await this.world.runUntil(started.then(() => work(installation, this.#node.program?.routes ?? [])))
+  }
+
+  async #start(): Promise<Installation> {
+    await this.#cluster.run.start()
+    const { network } = this.#cluster.nodes
+    return { world: this.world, network, settings: this.configuration, ports: PORTS, request: (...all) => this.#request(...all) }
   }
 
   get #node(): BrokerNode {

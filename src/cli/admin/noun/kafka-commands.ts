@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands for Kafka topics, views, ACLs, consumer groups, transactions and connections.
+import { KAFKA_ACLS } from '#contract/resource/kafka-acls'
 import { KAFKA_TOPICS } from '#contract/resource/kafka-topics'
 import { KAFKA_VIEWS } from '#contract/resource/views'
 import { type Command, columns, command, itemForm, operand, option, riskyCommand } from '../command.ts'
@@ -21,24 +22,10 @@ const OFFSETS = columns(
 )
 const SETTINGS_TEXT = 'Kafka topic configs, such as retention.ms'
 const RESOURCE_TYPES = 'topic, group, transactional-id or cluster'
-const ACL_COLUMNS = columns(
-  'PERMISSION permission',
-  'PRINCIPAL principal',
-  'TYPE resourceType',
-  'NAME name',
-  'PATTERN patternType',
-  'OPERATION operation',
-  'HOST host',
-)
-const ACL_FILTERS = [
-  option('principal PRINCIPAL', 'query.principal', 'Only ACLs of this user'),
-  option('type TYPE', 'query.resourceType', `Only ACLs on a ${RESOURCE_TYPES}`),
-  option('name NAME', 'query.name', 'Only ACLs with this resource name'),
-  option('pattern-type TYPE', 'query.patternType', 'literal, prefixed, or match for all that apply to --name'),
-  option('operation OPERATION', 'query.operation', 'Only ACLs for this operation'),
-  option('permission PERMISSION', 'query.permission', 'allow or deny'),
-  option('host HOST', 'query.host', 'Only ACLs for this host'),
-]
+/** The server also accepts the spellings of Kafka's tools. */
+const ACL_LIST = resourceCommand(KAFKA_ACLS, 'list', {
+  types: { resourceType: 'text', patternType: 'text', operation: 'text', permission: 'text' },
+})
 
 export const KAFKA_COMMANDS: readonly Command[] = [
   command('kafka-topics partitions', 'GET /kafka/topics/{name}/partitions', 'List the partitions of a topic, with leaders and offsets', {
@@ -80,7 +67,7 @@ export const KAFKA_COMMANDS: readonly Command[] = [
   ),
   resourceCommand(KAFKA_VIEWS, 'create', { preview: 'asks' }),
   resourceCommand(KAFKA_VIEWS, 'delete', { preview: 'asks' }),
-  command('kafka-acls list', 'GET /kafka/acls', 'List Kafka ACLs', { shows: 'pages', options: ACL_FILTERS, columns: ACL_COLUMNS }),
+  ACL_LIST,
   riskyCommand(
     'kafka-acls create',
     'POST /kafka/acls',
@@ -98,7 +85,7 @@ export const KAFKA_COMMANDS: readonly Command[] = [
         option('pattern-type TYPE', 'body.patternType', 'literal (default), or prefixed if NAME is a prefix'),
         option('host HOST', 'body.host', 'Only from this IP address or network'),
       ],
-      columns: ACL_COLUMNS,
+      columns: ACL_LIST.columns,
     },
   ),
   riskyCommand(
@@ -106,8 +93,8 @@ export const KAFKA_COMMANDS: readonly Command[] = [
     'DELETE /kafka/acls',
     'Delete the ACLs that match all filters: kafka-acls delete --principal ann --name orders',
     {
-      options: [...ACL_FILTERS, option('all', 'query.all', 'Every ACL; required when there is no filter')],
-      columns: ACL_COLUMNS,
+      options: [...ACL_LIST.options, option('all', 'query.all', 'Every ACL; required when there is no filter')],
+      columns: ACL_LIST.columns,
       preview: 'asks',
     },
   ),

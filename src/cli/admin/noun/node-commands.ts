@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands for storage, nodes, configuration, operators and API keys.
 
+import { RUNTIME_SETTINGS } from '#contract/resource/runtime-settings'
 import { type Command, columns, command, itemForm, operand, option, riskyCommand } from '../command.ts'
+import { resourceCommand } from '../resource-commands.ts'
 import { NODE } from './client-commands.ts'
 
 const OTHER_NODE = option('node NODE', 'query.node', 'Target node (default: the node that receives the request)', 'number')
@@ -272,6 +274,7 @@ export const NODE_COMMANDS: readonly Command[] = [
   riskyCommand('config unset', 'PATCH /config', 'Remove runtime overrides', {
     operands: [operand('KEY...', 'body.values', 'Keys that were set by `config set`', 'absent')],
   }),
+  resourceCommand(RUNTIME_SETTINGS, 'show', { words: 'config overrides' }),
   command('config history', 'GET /config/history', 'List the last 100 runtime changes, with author and time', {
     columns: columns('VERSION version number', 'CHANGED changedAt time', 'BY changedBy', 'FROM address', 'SET values'),
   }),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Delays the answer to a withdrawal of access until every node enforces it.
-import type { TenantId } from '../../record/tenant.ts'
+import { DEFAULT_TENANT, type TenantId } from '../../record/tenant.ts'
 import type { ClusterTables } from './cluster-table.ts'
 
 /** What enforces a tenant's stored access settings in this process. */
@@ -20,4 +20,9 @@ export interface AccessBarrier {
   awaitOthers(tenant: TenantId, tables: Pick<ClusterTables, 'written'>): Promise<void>
   /** Resolves once the tenant's followers in this process have applied what their tables hold. */
   awaitLocal(tenant: TenantId): Promise<void>
+}
+
+/** For changes of the cluster's own tables, such as operators, tenants and runtime settings. */
+export async function passBarrier(barrier: AccessBarrier, tables: Pick<ClusterTables, 'written'>): Promise<void> {
+  await Promise.all([barrier.awaitLocal(DEFAULT_TENANT), barrier.awaitOthers(DEFAULT_TENANT, tables)])
 }

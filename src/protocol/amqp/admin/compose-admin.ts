@@ -16,7 +16,7 @@ import { DefinitionsLoader } from './definitions/startup/loader.ts'
 import { exchangeRoutes } from './exchanges-admin.ts'
 import { deadLetterRoutes, messageRoutes } from './messages-admin.ts'
 import { moveRoutes } from './moves-admin.ts'
-import { permissionRoutes, topicPermissionRoutes } from './permissions-admin.ts'
+import { permissionRoutes, restrictionRoutes, topicPermissionRoutes } from './permissions-admin.ts'
 import { policyRoutes } from './policies-admin.ts'
 import { publishRoutes } from './publish-admin.ts'
 import { QueueMetrics } from './queue-metrics.ts'
@@ -40,6 +40,7 @@ const routeBuilders = (deps: AdminDeps): readonly ((deps: AdminDeps) => ApiRoute
   consumerRoute(deps),
   permissionRoutes,
   topicPermissionRoutes,
+  restrictionRoutes,
   exportRoute,
 ]
 

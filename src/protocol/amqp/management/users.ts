@@ -3,6 +3,8 @@
 
 import * as z from 'zod'
 import { DEFAULT_ADMISSION } from '#base/config/listener'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { User } from '#broker'
 import { NO_PASSWORD } from '../admin/definitions/user-plan.ts'
 import { eachRow, list, type Row, show } from './listing.ts'
@@ -61,7 +63,11 @@ async function putUser(request: ManagementRequest): Promise<Response> {
   const isWithdrawn = !password && !hash && ((hash ?? password) === '' || users.get(name)?.source === 'cluster')
   const passwordHash = isWithdrawn ? NO_PASSWORD : given
   const options = { isRestricted: true, allowAnonymous: anonymousDecision(request) }
-  return stored(await users.put(name, { password: password || undefined, passwordHash, tags: tags ?? [] }, options))
+  if (users.awaitsFirstUser && options.allowAnonymous === undefined)
+    throw new PlatformError(ERROR_CODES.conflict, 'this is the first user; create it with `robustmq ctl users create`')
+  const isNew = await users.put(name, { password: password || undefined, passwordHash, tags: tags ?? [] }, options)
+  await users.applyChanges()
+  return stored(isNew)
 }
 
 function listUsers(request: ManagementRequest, isSelected: (name: string) => boolean): Promise<Response> {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Admin API routes for Kafka ACLs. They manage the same table as CreateAcls and DeleteAcls, with the same checks and filters.
+// Serves Kafka ACLs. They are in the same table as those of CreateAcls and DeleteAcls, with the same checks and filters.
 import * as z from 'zod'
 import { inTurns } from '#base/async/turns'
 import { lowest } from '#base/collection/lowest'
@@ -7,117 +7,124 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type AclBinding, AclBindings, type BrokerServices } from '#broker'
 import type { Effect } from '#contract/change/effect'
-import { type ApiRoute, FLAG_PARAM, listOf, PAGE_QUERY, pageOf, RequestProblem, tenantRoute } from '#contract/http/route'
+import { type ApiRoute, FLAG_PARAM, firstOf, invalidField, listOf, plannedRoute } from '#contract/http/route'
+import { ACL_ENUMS, ACL_FILTERS, KAFKA_ACLS, oneOf, TYPED_PRINCIPAL } from '#contract/resource/kafka-acls'
+import type { FiltersOf, ItemOf } from '#contract/resource/resource'
+import { resourceRoutes, shownSchemaOf } from '#contract/resource/resource-routes'
 import { ANY, MATCH, OPERATION, PATTERN_TYPE, PERMISSION, RESOURCE_TYPE } from '../codec/acl-codes.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
 import { creationEffects, deletionEffects, revocationEffects } from '../security/acl-effects.ts'
 import { aclOf, bindingOf, keyOf, matchesFilter, USER_PREFIX } from '../security/acl-mapping.ts'
 import { READ_DEADLINE_MS, updateTable } from '../security/cluster-admin.ts'
 import { Refusal } from '../topic/refusal.ts'
-import { KAFKA_TAG } from './kafka-topics-admin.ts'
 
 type Deps = Pick<BrokerServices, 'ports' | 'shared' | 'managedSecurity' | 'accessPreviews'>
+type Item = ItemOf<typeof KAFKA_ACLS>
 
 /** Bindings by their keys in the table. */
 type Bindings = ReadonlyMap<string, AclBinding>
 
-const namesOf = <Name extends string>(codes: Readonly<Record<Name, number>>) => Object.keys(codes) as Name[]
-
-/** Also accepts the spellings of Kafka's tools, such as DescribeConfigs and TRANSACTIONAL_ID. */
-function oneOf<Name extends string>(names: readonly Name[]) {
-  const plain = (text: string): string => text.replaceAll(/[_-]/g, '').toLowerCase()
-  return z.preprocess((given) => names.find((name) => typeof given === 'string' && plain(name) === plain(given)) ?? given, z.enum(names))
-}
-
-const TEXT = z.string().min(1).max(1024)
-const PRINCIPAL = TEXT.describe('User:NAME, User:ANONYMOUS or User:*. The prefix may be left out of a name without a colon.').transform(
-  (text) => (text.includes(':') ? text : USER_PREFIX + text),
-)
-const ONE_OPERATION = oneOf(namesOf(OPERATION))
-
-const ACL = z
-  .object({
-    resourceType: z.enum(namesOf(RESOURCE_TYPE)),
-    name: z.string(),
-    patternType: z.enum(namesOf(PATTERN_TYPE)),
-    principal: z.string(),
-    host: z.string(),
-    operation: z.enum(namesOf(OPERATION)),
-    permission: z.enum(namesOf(PERMISSION)),
-  })
-  .meta({ id: 'KafkaAcl' })
-
 const NEW_ACLS = z
   .strictObject({
-    resourceType: oneOf(namesOf(RESOURCE_TYPE)),
-    name: TEXT.describe('The literal name "*" matches every resource of the type. The cluster is named "kafka-cluster".'),
-    patternType: oneOf(namesOf(PATTERN_TYPE)).default('literal'),
-    principal: PRINCIPAL,
-    host: TEXT.default('*').describe('An IP address, a network or "*".'),
+    ...KAFKA_ACLS.key,
+    resourceType: oneOf(ACL_ENUMS.resourceType),
+    patternType: oneOf(ACL_ENUMS.patternType).default('literal'),
+    principal: TYPED_PRINCIPAL.describe('User:NAME, User:ANONYMOUS or User:*. The prefix may be left out of a name without a colon.'),
     operation: z
-      .preprocess((given) => (typeof given === 'string' ? given.split(',') : given), z.array(ONE_OPERATION).min(1).max(32))
+      .preprocess((given) => (typeof given === 'string' ? given.split(',') : given), z.array(oneOf(ACL_ENUMS.operation)).min(1).max(32))
       .describe('A list, or one string with commas. Each operation makes one ACL.'),
-    permission: oneOf(namesOf(PERMISSION)).default('allow'),
+    permission: oneOf(ACL_ENUMS.permission).default('allow'),
   })
   .meta({ examples: [{ resourceType: 'topic', name: 'orders', principal: 'User:ann', operation: ['read', 'write'] }] })
 
-const FILTER = z.object({
-  resourceType: oneOf(namesOf(RESOURCE_TYPE)).optional(),
-  name: TEXT.optional(),
-  patternType: oneOf([...namesOf(PATTERN_TYPE), 'match'] as const)
-    .optional()
-    .describe('"match" selects every ACL that applies to `name`, by prefix or "*" too.'),
-  principal: PRINCIPAL.optional(),
-  host: TEXT.optional(),
-  operation: ONE_OPERATION.optional(),
-  permission: oneOf(namesOf(PERMISSION)).optional(),
-})
-const DELETION = FILTER.extend({ all: FLAG_PARAM.optional().describe('Required if there is no filter.') })
+const DELETION = z.object({ ...ACL_FILTERS, all: FLAG_PARAM.optional().describe('Required if there is no filter.') })
 
 export function kafkaAclRoutes(deps: Deps): readonly ApiRoute[] {
-  const common = { path: '/kafka/acls', tag: KAFKA_TAG, role: 'admin', allowsNul: true } as const
+  const table = deps.managedSecurity.bindings
+  const afterWrite = () => deps.managedSecurity.applyEverywhere()
+  const planRequest = (added: readonly AclBinding[], deleted: readonly AclBinding[]) => {
+    const { effects, commit } = plan(deps, added, deleted)
+    const commitEverywhere = async () => {
+      await commit().finally(afterWrite)
+      return firstOf([...added, ...deleted], undefined, itemOf)
+    }
+    return { effects, commit: commitEverywhere }
+  }
+  const { path, tag, role, risk } = KAFKA_ACLS
+  const common = { path, tag, role, risk, tenancy: 'per-tenant', allowsNul: true, reply: listOf(shownSchemaOf(KAFKA_ACLS)) } as const
   return [
-    tenantRoute(
-      { ...common, method: 'get', summary: 'List Kafka ACLs', role: 'viewer', query: FILTER.extend(PAGE_QUERY), reply: pageOf(ACL) },
-      async ({ query: { limit, after = '', ...filter } }) => {
+    ...resourceRoutes<typeof KAFKA_ACLS, AclBinding>(KAFKA_ACLS, {
+      all: () => table.entries.values(),
+      find: async (key) => {
+        await table.upToDate(READ_DEADLINE_MS)
+        return table.entries.get(keyOf(wireOf(key)))
+      },
+      itemOf,
+      list: async ({ limit = Number.POSITIVE_INFINITY, after = '', ...filter }) => {
         const found = await find(deps, filter)
         const rest = [...found].filter(([key]) => key > after)
         const page = lowest(rest, limit, ([key]) => key)
         const next = rest.length > limit ? page.at(-1)?.[0] : undefined
-        return { data: page.map(([, binding]) => shown(binding)), meta: { total: found.size, ...(next !== undefined && { next }) } }
+        return { data: page.map(([, binding]) => itemOf(binding)), meta: { total: found.size, ...(next !== undefined && { next }) } }
       },
-    ),
-    tenantRoute(
+      check: (item) => itemOf(checked(item)),
+      plan: (item) => plan(deps, [checked(item)], []),
+      planDeletion: (binding) => plan(deps, [], [binding]),
+      planAll: (edits) => {
+        const added = edits.flatMap(({ item }) => (item === undefined ? [] : checked(item)))
+        const deleted = edits.flatMap(({ item, current }) => (item === undefined ? (current ?? []) : []))
+        return plan(deps, added, deleted)
+      },
+      afterWrite,
+    }),
+    plannedRoute(
       {
         ...common,
         method: 'post',
         summary: 'Create Kafka ACLs; those that exist stay as they are',
         body: NEW_ACLS,
-        reply: listOf(ACL),
         failures: [ERROR_CODES.conflict],
-        risk: 'access',
-        preview: async ({ body }) => await previewCreation(deps, checked(deps, body)),
       },
-      async ({ body }) => await commit(deps, checked(deps, body), 'create'),
+      async ({ body }) => {
+        const added = Array.from(new Set(body.operation), (operation) => checked({ ...body, operation }))
+        return planRequest(added, [])
+      },
     ),
-    tenantRoute(
+    plannedRoute(
       {
         ...common,
         method: 'delete',
         summary: 'Delete the Kafka ACLs that match all given filters',
         query: DELETION,
-        reply: listOf(ACL),
         failures: [ERROR_CODES.notFound],
-        risk: 'access',
-        preview: async ({ query }) => await previewDeletion(deps, await selectForDeletion(deps, query)),
+        auditDetails: { before: async (read) => ({ acls: ((await read(path)) as { readonly data: unknown }).data }) },
       },
-      async ({ query }) => await commit(deps, await selectForDeletion(deps, query), 'delete'),
+      async ({ query }) => planRequest([], [...(await selectForDeletion(deps, query)).values()]),
     ),
   ]
 }
 
+/** An ACL has no settings that a concurrent write could lose, so the commit needs no guard. */
+function plan(deps: Deps, added: readonly AclBinding[], deleted: readonly AclBinding[]) {
+  const problem = added.map(({ user }) => deps.shared.scopes.security.unmatchableUser(user)).find(Boolean)
+  if (problem !== undefined) throw invalidField('body.principal', problem)
+  const changesOf = (acls: readonly AclBinding[], permission: AclBinding['permission']) =>
+    acls
+      .filter((binding) => binding.permission === permission)
+      .map((binding) => ({ key: keyIn(binding), apply: () => (acls === added ? binding : undefined) }))
+  return {
+    effects: () => effectsOf(deps, added, deleted),
+    commit: async (): Promise<void> => {
+      // Many changes take several commits, between which every denial has to hold.
+      const changes = [changesOf(added, 'deny'), changesOf(added, 'allow'), changesOf(deleted, 'allow'), changesOf(deleted, 'deny')].flat()
+      const refusal = (await updateTable(deps.managedSecurity.bindings, changes)).find((outcome) => outcome !== undefined)
+      if (refusal !== undefined) throw errorOf(refusal)
+    },
+  }
+}
+
 /** Includes ACLs that were just created through other nodes. */
-async function find({ ports, managedSecurity: { bindings } }: Deps, given: z.output<typeof FILTER>): Promise<Bindings> {
+async function find({ ports, managedSecurity: { bindings } }: Deps, given: FiltersOf<typeof KAFKA_ACLS>): Promise<Bindings> {
   const codeOf = <Name extends string>(codes: Readonly<Record<Name, number>>, name: Name | undefined): number => (name ? codes[name] : ANY)
   const filter = {
     resourceType: codeOf(RESOURCE_TYPE, given.resourceType),
@@ -140,56 +147,47 @@ async function selectForDeletion(deps: Deps, query: z.output<typeof DELETION>): 
   const { resourceType, name, patternType, principal, host, operation, permission, all } = query
   // Without a name, "match" selects everything.
   const isFiltered = [resourceType, name, patternType !== 'match' && patternType, principal, host, operation, permission].some(Boolean)
-  if (!isFiltered && all !== true) throw new RequestProblem([{ field: 'query.all', message: 'required if there is no filter' }])
+  if (!isFiltered && all !== true) throw invalidField('query.all', 'required if there is no filter')
   const found = await find(deps, query)
   if (found.size === 0) throw new PlatformError(ERROR_CODES.notFound, 'no Kafka ACL matches')
   return found
 }
 
-/** Throws RequestProblem. */
-function checked({ shared }: Deps, { operation: operations, name, principal, host, ...kind }: z.output<typeof NEW_ACLS>): Bindings {
-  const bindings = new Map<string, AclBinding>()
-  for (const operation of operations) {
-    const acl = { ...aclOf({ ...kind, operation, name, host, user: '' }), principal }
-    const binding = bindingOf(acl)
-    if (binding instanceof Refusal) throw new RequestProblem([{ field: 'body', message: binding.message }])
-    const problem = shared.scopes.security.unmatchableUser(binding.user)
-    if (problem !== undefined) throw new RequestProblem([{ field: 'body.principal', message: problem }])
-    bindings.set(keyOf(acl), binding)
+const keyIn = (binding: AclBinding): string => keyOf(aclOf(binding))
+
+const wireOf = ({ principal, ...item }: Item) => ({ ...aclOf({ ...item, user: '' }), principal })
+
+function checked(item: Item): AclBinding {
+  const binding = bindingOf(wireOf(item))
+  if (binding instanceof Refusal) throw invalidField('body', binding.message)
+  return binding
+}
+
+async function effectsOf(deps: Deps, added: readonly AclBinding[], deleted: readonly AclBinding[]): Promise<readonly Effect[]> {
+  const { clock } = deps.ports
+  const { security } = deps.shared.scopes
+  const after = new Map(deps.managedSecurity.bindings.entries)
+  const missing = added.filter((binding) => !after.has(keyIn(binding)))
+  await inTurns(clock, missing, (binding) => void after.set(keyIn(binding), binding))
+  await inTurns(clock, deleted, (binding) => void after.delete(keyIn(binding)))
+  const effects = [...creationEffects(security, missing)]
+  if (deleted.length > 0) {
+    const bindings = new AclBindings()
+    await inTurns(clock, after.values(), (binding) => bindings.add(binding))
+    effects.push(
+      ...revocationEffects(deleted),
+      ...(await deletionEffects(clock, { allowsByDefault: security.allowsByDefault, bindings }, deleted)),
+    )
   }
-  return bindings
+  return [...effects, ...(await deps.accessPreviews.setBindings(after))]
 }
 
-async function previewCreation({ shared, managedSecurity, accessPreviews }: Deps, wanted: Bindings): Promise<readonly Effect[]> {
-  const { entries } = managedSecurity.bindings
-  const added = [...wanted].flatMap(([key, binding]) => (entries.has(key) ? [] : binding))
-  return [...creationEffects(shared.scopes.security, added), ...(await accessPreviews.setBindings(new Map([...entries, ...wanted])))]
+function errorOf({ error, message }: Refusal): PlatformError {
+  if (error === KAFKA_ERROR.requestTimedOut) return new PlatformError(ERROR_CODES.outcomeUnknown, message)
+  return new PlatformError(error === KAFKA_ERROR.policyViolation ? ERROR_CODES.conflict : ERROR_CODES.invalid, message)
 }
 
-async function previewDeletion({ ports, shared, managedSecurity, accessPreviews }: Deps, found: Bindings): Promise<readonly Effect[]> {
-  const remaining = new Map([...managedSecurity.bindings.entries].filter(([key]) => !found.has(key)))
-  const bindings = new AclBindings()
-  await inTurns(ports.clock, remaining.values(), (binding) => bindings.add(binding))
-  const { allowsByDefault } = shared.scopes.security
-  const deleted = [...found.values()]
-  return [
-    ...revocationEffects(deleted),
-    ...(await deletionEffects(ports.clock, { allowsByDefault, bindings }, deleted)),
-    ...(await accessPreviews.setBindings(remaining)),
-  ]
-}
-
-/** Resolves once this node enforces the change. */
-async function commit({ managedSecurity }: Deps, bindings: Bindings, action: 'create' | 'delete') {
-  const changes = Array.from(bindings, ([key, binding]) => ({ key, apply: () => (action === 'create' ? binding : undefined) }))
-  const refusal = (await updateTable(managedSecurity.bindings, changes)).find((outcome) => outcome !== undefined)
-  await managedSecurity.applyEverywhere()
-  if (refusal === undefined) return { data: Array.from(bindings.values(), shown), meta: { total: bindings.size } }
-  if (refusal.error === KAFKA_ERROR.requestTimedOut) throw new PlatformError(ERROR_CODES.outcomeUnknown, refusal.message)
-  throw new PlatformError(refusal.error === KAFKA_ERROR.policyViolation ? ERROR_CODES.conflict : ERROR_CODES.invalid, refusal.message)
-}
-
-const shown = ({ resourceType, name, patternType, user, host, operation, permission }: AclBinding): z.input<typeof ACL> => ({
+const itemOf = ({ resourceType, name, patternType, user, host, operation, permission }: AclBinding): Item => ({
   resourceType,
   name,
   patternType,

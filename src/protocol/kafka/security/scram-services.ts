@@ -147,7 +147,7 @@ async function alterUser(
   else {
     // The first user locks out anonymous clients, unless the administrator is one of them.
     if (!security.hasUsers(DEFAULT_ADMISSION) && caller.userName !== undefined) await managedSecurity.setAllowAnonymous(false)
-    await users.store(userName, { passwordHash, secondHash })
+    await users.put(userName, { passwordHash, secondHash })
   }
   ports.logger.log('info', 'SCRAM credentials changed', { user: userName, by: caller.userName, address: caller.address })
   return undefined

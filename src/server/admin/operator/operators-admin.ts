@@ -8,8 +8,20 @@ import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
 import { qualifiedName, splitQualifiedName } from '#base/tenant-name'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { widening } from '#contract/http/preview'
-import { type ApiRoute, type Caller, EXPIRY_PARAM, hasRole, KEY_ROLES, ROLES, route, TIME } from '#contract/http/route'
+import {
+  type ApiRoute,
+  type AuditDetails,
+  type Caller,
+  EXPIRY_PARAM,
+  hasRole,
+  KEY_ROLES,
+  plannedRoute,
+  ROLES,
+  route,
+  TIME,
+} from '#contract/http/route'
 import { DEFAULT_TENANT_NAME } from '#contract/record/tenant'
+import type { Fields } from '#contract/resource/resource'
 import { TENANT_ROLES, tenantOfRequest } from '../tenant-selector.ts'
 import type { ApiKey, Operator } from './operator.ts'
 import type { OperatorAccess } from './operator-access.ts'
@@ -43,6 +55,12 @@ const IN_REALM = {
     tenant: z.string().max(63).optional().describe("Whose accounts. Defaults to the caller's own tenant, or to the cluster."),
   }),
 } as const
+
+/** Audits a change with the previous row of the list at `path`. */
+const rowOf = (path: string, key: string): AuditDetails => ({
+  before: async (read, { params }) =>
+    ((await read(path)) as { readonly data: readonly Fields[] }).data.find((row) => row[key] === params[key]),
+})
 
 /** The accounts of the cluster, or of one tenant. */
 interface Realm {
@@ -152,6 +170,7 @@ const logoutRoute = (access: OperatorAccess): ApiRoute =>
       summary: 'Log out: end the token of this request on every node',
       // Otherwise the token would be valid again when the tenant resumes.
       worksWhileSuspended: true,
+      audit: 'repair',
       role: 'viewer',
       tenancy: 'aware',
       risk: 'none',
@@ -176,7 +195,7 @@ function operatorTableRoutes(access: OperatorAccess): readonly ApiRoute[] {
         return { data: [...operators.entries].sort().map(([name, operator]) => operatorResponse(name, operator)) }
       },
     ),
-    route(
+    plannedRoute(
       {
         method: 'post',
         path: '/operators',
@@ -187,17 +206,18 @@ function operatorTableRoutes(access: OperatorAccess): readonly ApiRoute[] {
         reply: OPERATOR,
         failures: [ERROR_CODES.conflict],
         risk: 'access',
-        preview: async ({ body: { username, role }, ...request }) => {
-          const realm = await realmOf(access, request)
-          if (realm.operators.entries.has(username)) throw nameTaken('operator', username)
-          return role === 'admin' ? widening(`operator '${username}' gets full access to ${scopeOf(realm)}`) : []
-        },
       },
       async ({ body: { username, password, role }, ...request }) => {
-        const { operators } = await realmOf(access, request)
-        const operator = await access.prepare(role, password)
-        if (!(await operators.add(username, operator))) throw nameTaken('operator', username)
-        return operatorResponse(username, operator)
+        const realm = await realmOf(access, request)
+        if (realm.operators.entries.has(username)) throw nameTaken('operator', username)
+        return {
+          effects: async () => (role === 'admin' ? widening(`operator '${username}' gets full access to ${scopeOf(realm)}`) : []),
+          commit: async () => {
+            const operator = await access.prepare(role, password)
+            if (!(await realm.operators.add(username, operator))) throw nameTaken('operator', username)
+            return operatorResponse(username, operator)
+          },
+        }
       },
     ),
     ...oneOperatorRoutes(access),
@@ -205,9 +225,14 @@ function operatorTableRoutes(access: OperatorAccess): readonly ApiRoute[] {
 }
 
 function oneOperatorRoutes(access: OperatorAccess): readonly ApiRoute[] {
-  const common = { ...IN_REALM, tag: 'Operators', params: z.object({ username: NAME }) } as const
+  const common = {
+    ...IN_REALM,
+    tag: 'Operators',
+    params: z.object({ username: NAME }),
+    auditDetails: rowOf('/operators', 'username'),
+  } as const
   return [
-    route(
+    plannedRoute(
       {
         ...common,
         method: 'put',
@@ -217,21 +242,21 @@ function oneOperatorRoutes(access: OperatorAccess): readonly ApiRoute[] {
         reply: OPERATOR,
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
         risk: 'access',
-        preview: async ({ params: { username }, body: { role }, ...request }) => {
-          const realm = await realmOf(access, request)
-          const before = operatorOf(realm, username).role
-          if (role !== undefined && role !== 'admin') requireOtherAdmin(realm, username)
-          return hasRole(before, role ?? before) ? [] : widening(`operator '${username}' is promoted from ${before} to ${role}`)
-        },
       },
-      async ({ params: { username }, body: { role, password }, ...request }) => {
+      async ({ params: { username }, body, ...request }) => {
         const realm = await realmOf(access, request)
         const before = operatorOf(realm, username)
-        if (role !== undefined && role !== 'admin') requireOtherAdmin(realm, username)
-        const changed = password === undefined ? before : await access.prepare(before.role, password, before.createdMs)
-        const after = { ...changed, role: role ?? before.role }
-        await realm.operators.put(username, after)
-        return operatorResponse(username, after)
+        if ((body.role ?? 'admin') !== 'admin') requireOtherAdmin(realm, username)
+        const { role = before.role, password } = body
+        return {
+          effects: async () =>
+            hasRole(before.role, role) ? [] : widening(`operator '${username}' is promoted from ${before.role} to ${role}`),
+          commit: async () => {
+            const after = password === undefined ? { ...before, role } : await access.prepare(role, password, before.createdMs)
+            await realm.operators.put(username, after)
+            return operatorResponse(username, after)
+          },
+        }
       },
     ),
     route(
@@ -268,7 +293,7 @@ function apiKeyRoutes(access: OperatorAccess): readonly ApiRoute[] {
         })),
       }),
     ),
-    route(
+    plannedRoute(
       {
         ...common,
         method: 'post',
@@ -286,16 +311,18 @@ function apiKeyRoutes(access: OperatorAccess): readonly ApiRoute[] {
         }),
         failures: [ERROR_CODES.conflict],
         risk: 'access',
-        preview: async ({ body: { name, role }, ...request }) => {
-          const realm = await realmOf(access, request)
-          if (realm.apiKeys.entries.has(name)) throw nameTaken('API key', name)
-          return role === 'admin' ? widening(`API key '${name}' gets full access to ${scopeOf(realm)}`) : []
-        },
       },
       async ({ body: { name, role, description, expiresAt }, ...request }) => {
-        const { tenant, apiKeys } = await realmOf(access, request)
-        const secret = await access.createKey(apiKeys, name, { role, description, expiresMs: expiresAt?.(access.now()) ?? 0 })
-        return { name: tenant === undefined ? name : qualifiedName(tenant, name), secret }
+        const realm = await realmOf(access, request)
+        const { tenant, apiKeys } = realm
+        if (apiKeys.entries.has(name)) throw nameTaken('API key', name)
+        return {
+          effects: async () => (role === 'admin' ? widening(`API key '${name}' gets full access to ${scopeOf(realm)}`) : []),
+          commit: async () => ({
+            name: tenant === undefined ? name : qualifiedName(tenant, name),
+            secret: await access.createKey(apiKeys, name, { role, description, expiresMs: expiresAt?.(access.now()) ?? 0 }),
+          }),
+        }
       },
     ),
     route(
@@ -305,6 +332,7 @@ function apiKeyRoutes(access: OperatorAccess): readonly ApiRoute[] {
         path: '/api-keys/{name}',
         summary: 'Delete an API key',
         params: z.object({ name: NAME }),
+        auditDetails: rowOf('/api-keys', 'name'),
         failures: [ERROR_CODES.notFound],
         risk: 'none',
       },

@@ -134,7 +134,7 @@ class Differ {
   #stateOf(tenant: string): 'active' | 'suspended' | 'missing' | 'new' {
     const state = this.#scope.stateOf(tenant)
     const inFile = this.#groupOf(TENANTS, DEFAULT_TENANT_NAME)?.items.get(JSON.stringify({ name: tenant }))
-    if (inFile?.['suspended'] === true) return 'suspended'
+    if (inFile?.['state'] === 'suspended') return 'suspended'
     return state === 'missing' && inFile !== undefined ? 'new' : state
   }
 

@@ -108,7 +108,7 @@ describe('migrateTenants', () => {
     let changes: Promise<unknown> | undefined
     const table = await startNode(async (request) => {
       changes ??= Promise.all([
-        other.set('rejecting', () => ({ storedBytes, onFull: 'drop-oldest', exactMaxBytes: true })),
+        other.set('rejecting', () => ({ settings: { storedBytes, onFull: 'drop-oldest', exactMaxBytes: true } })),
         other.markUsed('unused'),
         other.beginDeletion('dropping'),
       ])

@@ -7,9 +7,10 @@ import { readUser } from '#base/config/security-table'
 import { parseStoredPassword, verifyPassword } from '#base/password'
 import { hasReference, REFERENCE_REFUSED } from '#base/secret/reference'
 import { userNameOf } from '#base/text/saslprep'
-import { PERMISSIONS_ORDER, type PermissionRecord, RECORD_BYTES_MAX, splitTags, type UserChange } from '#broker'
+import { PERMISSIONS_ORDER, type PermissionRecord, RECORD_BYTES_MAX, type UserChange } from '#broker'
 import type { Effect } from '#contract/change/effect'
 import { widening } from '#contract/http/preview'
+import { splitTags } from '#contract/resource/users'
 import type { AdminDeps } from '../common-admin.ts'
 import { noticesOfGrant } from '../restriction-notices.ts'
 import type { Definitions, Entry } from './file-admin.ts'
@@ -111,10 +112,9 @@ export class UserPlan {
     if (allowAnonymous !== undefined || created.length > 0) await users.decideAnonymous(allowAnonymous)
     await inBatches(created, ({ name, credentials, change }) => users.insert(name, credentials, change))
     await inBatches(this.#changedTags, async ([name, tags]) => {
-      const user = managed.users.entries.get(name)
-      if (user !== undefined) await users.store(name, user, { tags })
+      if (managed.users.entries.has(name)) await users.put(name, { tags })
     })
-    for (const [name, change] of this.#changedPasswords) await users.store(name, await users.credentialsOf(change))
+    for (const [name, change] of this.#changedPasswords) await users.put(name, change)
     await managed.applyNow()
   }
 

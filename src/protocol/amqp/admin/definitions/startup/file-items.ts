@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The items that this node's amqp.definitions_file lists, which a resource file leaves to it.
 import type { LoopShare } from '#base/async/loop-share'
+import { userNameOf } from '#base/text/saslprep'
 import { BINDINGS } from '#contract/resource/amqp-bindings'
 import { EXCHANGES } from '#contract/resource/exchanges'
 import { identityOf } from '#contract/resource/item'
+import { PERMISSIONS, RESTRICTIONS, TOPIC_PERMISSIONS } from '#contract/resource/permissions'
 import { POLICIES } from '#contract/resource/policies'
 import { QUEUES } from '#contract/resource/queues'
 import type { Fields, Resource } from '#contract/resource/resource'
@@ -22,6 +24,9 @@ export async function addFileItems(identities: Set<string>, file: Definitions, s
   await add(QUEUES, file.queues, (entry) => entry)
   await add(POLICIES, file.policies, (entry) => ({ ...entry, operator: false }))
   await add(POLICIES, operatorPolicies, (entry) => ({ ...entry, operator: true }))
+  await add(RESTRICTIONS, file.users, ({ name }) => ({ username: userNameOf(name) }))
+  await add(PERMISSIONS, file.permissions, (entry) => ({ ...entry, username: userNameOf(entry.user) }))
+  await add(TOPIC_PERMISSIONS, file.topic_permissions, (entry) => ({ ...entry, username: userNameOf(entry.user) }))
   await add(BINDINGS, file.bindings, (entry) => ({
     ...entry,
     destinationType: entry.destination_type,

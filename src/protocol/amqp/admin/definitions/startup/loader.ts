@@ -53,6 +53,7 @@ export class DefinitionsLoader implements Component {
     const { logger } = ports
     const { listed, file, text, warnings: ofFile } = await readDefinitionsFile(ports.files, this.#path, share)
     await addFileItems(this.#deps.fileItems, listed, share)
+    await share.each(listed.users, ({ name }) => void this.#deps.users.ofDefinitionsFile.add(userNameOf(name)))
     await this.#ledger.open()
     const report = await this.#loadWithRetries(file, text)
     this.#obstacle = undefined
