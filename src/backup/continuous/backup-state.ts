@@ -32,7 +32,9 @@ export interface BackupRow {
   readonly newest?: { readonly number: number; readonly completedMs: number } | undefined
   readonly oldestMs?: number | undefined
   readonly kept: Omit<KeptPoints, 'last'>
-  /** 0.4.0 keeps these two members without reading them. */
+  /** 0.4.0 keeps these three members without reading them. */
+  /** The oldest points that are gone from the archive although they have not expired, by the times of their completion. */
+  readonly missing?: { readonly fromMs: number; readonly beforeMs: number } | undefined
   readonly marks?: readonly Mark[] | undefined
   readonly verified?: VerifiedState | undefined
 }
@@ -104,7 +106,7 @@ export class BackupState implements Component, RecoveryPoints, ChangeHolder {
       const isHeld = keepMs < row.keepMs
       const held = isHeld ? { keepMs: Math.max(row.keepMs, active?.keepMs ?? 0), changedMs: nowMs, untilMs: NO_DEADLINE_MS } : active
       const isNew = row.isEnded === true || row.archive !== archive
-      const ofPoints = { beganMs: undefined, newest: undefined, oldestMs: undefined, marks: undefined }
+      const ofPoints = { beganMs: undefined, newest: undefined, oldestMs: undefined, missing: undefined, marks: undefined }
       const fresh = isNew && { sinceMs: nowMs, isEnded: undefined, ...ofPoints }
       return { ...row, ...fresh, archive, keepMs, held: held !== undefined && held.keepMs > keepMs ? held : undefined }
     })

@@ -13,6 +13,7 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { expiryTime } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
+import { formatRfc3339 } from '#base/text/rfc3339'
 import type { Archive, Archives } from '#contract/client/pack-store'
 import { notWhileReadOnly, type Restoration } from '#contract/client/restoration'
 import { RetriedJob } from '../retried-job.ts'
@@ -146,7 +147,7 @@ export class ContinuousBackup implements Component {
     if (!this.#isOn) return { ...common, state: 'off' }
     if (this.#obstacle !== undefined) return { ...common, state: 'waiting', problem: this.#obstacle }
     const failures = [...this.#unrestorable(), ...this.#failures()]
-    const problem = failures[0] ?? summarize(this.#delays())
+    const problem = failures[0] ?? summarize(this.#delays()) ?? this.#missingPoints()
     const marks = row?.marks?.filter(({ last = row.kept.first }) => last >= row.kept.first) ?? []
     const damage = {
       damage: summarize([...new Set(marks.map((mark) => mark.problem))]),
@@ -203,6 +204,12 @@ export class ContinuousBackup implements Component {
     if (mark === undefined) return []
     const next = mark.log === undefined ? '; what it lacks is being copied again' : ''
     return [`the newest recovery point cannot be restored, nor can others that robustmq ctl backups list marks: ${mark.problem}${next}`]
+  }
+
+  #missingPoints(): string | undefined {
+    const { missing } = this.#source.state.row ?? {}
+    const range = missing && `from ${formatRfc3339(missing.fromMs)} until ${formatRfc3339(missing.beforeMs)}`
+    return range && `the recovery points ${range} are missing from the archive, although they have not expired`
   }
 
   get #isOn(): boolean {

@@ -68,6 +68,7 @@ await inScope(async (scope) => {
   const clock = new ManualClock()
   const logger = { log: () => {}, scope: () => logger }
   const state = {
+    keepMs: Number.POSITIVE_INFINITY,
     row: { head: { number: POINTS }, kept: { first: 0 } } as BackupRow,
     update: async (change: (row: BackupRow) => BackupRow) => {
       state.row = change(state.row)

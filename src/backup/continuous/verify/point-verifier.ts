@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Finds the recovery points that cannot be restored, marks them, and has the writer replace what the newest one lacks (D-4160).
+import { ageOf } from '#base/clock-correction'
+import { isSame } from '#base/config/same-value'
 import { ignoreFailure } from '#base/error'
+import { expiryTime } from '#base/port/clock'
 import type { Ports } from '#base/port/ports'
 import type { ArchivedFindings, ArchivedObject } from '#contract/client/kept-points'
 import { describeFlaw, flawByListing, flawOf, type ObjectFlaw } from '#contract/client/object-flaw'
 import type { StoredObject } from '#contract/client/pack-store'
 import { PAUSE_MS_PER_LISTED } from '#contract/client/weekly-reads'
-import type { BackupState } from '../backup-state.ts'
+import type { BackupRow, BackupState } from '../backup-state.ts'
 import { firstEntriesOf, type GroupRows, type LoadedManifest, type Manifest, readManifest, readTable, withTable } from '../manifest.ts'
 import { type BackupObjects, folderOf, numberOf, parseManifestName } from '../object-names.ts'
 import { BackupListing, type Damage, type StoredUnit } from './backup-listing.ts'
@@ -21,7 +24,7 @@ export interface Head extends LoadedManifest {
 
 export interface VerifierDeps {
   readonly objects: BackupObjects
-  readonly state: Pick<BackupState, 'row' | 'update'>
+  readonly state: Pick<BackupState, 'row' | 'update' | 'keepMs'>
   /** Undefined before the first manifest of a new chain. */
   readonly head: () => Head | undefined
   /** Makes later points independent of these objects. The next complete one ends their marks. */
@@ -63,7 +66,7 @@ export class PointVerifier {
   /** One round. With `isUrgent` it reads the newest objects instead of those that are due. Must not overlap with pruning. */
   async run(isUrgent: boolean): Promise<void> {
     const { objects } = this.#deps
-    const head = this.#deps.head()
+    const [head, { row }] = [this.#deps.head(), this.#deps.state]
     const archived = this.#deps.archived(this.#suspects, isUrgent)
     archived.catch(ignoreFailure)
     await this.#recheckFlaws()
@@ -77,6 +80,7 @@ export class PointVerifier {
     await this.#contents.select(listing.units(), round)
     this.pauseMs = PAUSE_MS_PER_LISTED * listing.objectCount
     await this.#checkHead(listing, head)
+    await this.#checkRange(listing, row)
     await this.#checkContents(listing, head, round)
     await this.#markArchived(listing, await archived)
     await this.#checkSamples(listing, head)
@@ -136,6 +140,25 @@ export class PointVerifier {
     // An earlier writer may have left a mark open.
     const names = [...this.#discarded, ...this.#marks.filter((mark) => isOwn(mark) && isOpen(mark)).map(({ object }) => object)]
     if (names.length > 0) discard(names)
+  }
+
+  /** Corrects the time of the oldest point. Pruning always leaves an expired point, so others were deleted from outside. */
+  async #checkRange({ manifests }: BackupListing, before: BackupRow | undefined): Promise<void> {
+    const { clock, logger } = this.#ports
+    const { state, requireActive } = this.#deps
+    if (before === undefined) return
+    const isExpired = (completedMs: number): boolean => ageOf(clock, expiryTime(clock), completedMs) > state.keepMs
+    const oldestMs = manifests.find(({ kind }) => kind !== 'progress')?.completedMs
+    const fromMs = before.missing?.fromMs ?? before.oldestMs
+    const beforeMs = oldestMs ?? before.missing?.beforeMs ?? Math.floor(clock.realtime())
+    const missing = fromMs !== undefined && fromMs < beforeMs && !isExpired(beforeMs) ? { fromMs, beforeMs } : undefined
+    if (oldestMs === before.oldestMs && isSame(missing, before.missing)) return
+    if (missing !== undefined && before.missing === undefined) logger.log('warn', 'recovery points are missing from the archive', missing)
+    await state.update((row) => {
+      requireActive()
+      // The listing may predate a first point.
+      return row.oldestMs === before.oldestMs ? { ...row, oldestMs, missing } : row
+    })
   }
 
   async #checkContents(listing: BackupListing, head: Head | undefined, round: ContentRound): Promise<void> {
