@@ -9,7 +9,7 @@ import type { ShareState } from '../share-state.ts'
 
 export interface Lag {
   readonly lag: number
-  /** Only the lag on a view or an unavailable log can be an estimate. */
+  /** Only the lag on a view, an unavailable log or a partition without a committed offset can be an estimate. */
   readonly isLagEstimated?: true | undefined
 }
 
@@ -87,13 +87,27 @@ export class LagCalculator {
     return positions
   }
 
+  /**
+   * `positionsOf`, and the other partitions of a topic in which a consumer group has offsets. Those count from their start, as an estimate:
+   * a consumer with auto.offset.reset=latest skips what was there when it began.
+   */
+  async lagsOf(group: LoadedGroup, topic: KafkaTopic): Promise<ReadonlyMap<number, Lag & Partial<GroupPosition>>> {
+    const lags = new Map<number, Lag & Partial<GroupPosition>>(await this.positionsOf(group, topic))
+    if (group.members.type === 'share' || !group.offsets.topics.has(topic.id)) return lags
+    for (const index of indexesOf(topic).filter((one) => !lags.has(one))) {
+      const { lag } = await this.lagOf(topic, index, 0)
+      if (lag > 0) lags.set(index, { lag, isLagEstimated: true })
+    }
+    return lags
+  }
+
   /** By the name of each topic for which the group has offsets. */
   async lagByTopic(group: LoadedGroup): Promise<ReadonlyMap<string, Lag>> {
     const lags = new Map<string, Lag>()
     for (const id of group.topicIds) {
       const topic = this.#topics.byId(id)
       if (topic === undefined) continue
-      const lag = sumOf([...(await this.positionsOf(group, topic)).values()])
+      const lag = sumOf([...(await this.lagsOf(group, topic)).values()])
       const isPartial = indexesOf(topic).some((index) => this.#isUnavailable(topic, index))
       lags.set(topic.name, isPartial ? { ...lag, isLagEstimated: true } : lag)
     }

@@ -247,11 +247,11 @@ export class LocalGroups {
     const rows: GroupOffset[] = []
     const ids = new Set(group.topicIds)
     for (const topic of topics.all().filter(({ id, name }) => ids.has(id) || owners.has(name))) {
-      const positions = await calculator.positionsOf(group, topic)
+      const positions = await calculator.lagsOf(group, topic)
       for (const [partition, ends] of (await calculator.endsOf(topic)).entries()) {
         const { offset, committedAtMs, lag, isLagEstimated } = positions.get(partition) ?? {}
         const memberId = owners.get(topic.name)?.get(partition)
-        if (offset !== undefined || memberId !== undefined)
+        if (lag !== undefined || memberId !== undefined)
           rows.push({ topic: topic.name, partition, offset, committedAtMs, end: ends.end, lag, isLagEstimated, memberId })
       }
     }

@@ -510,10 +510,13 @@ describe('an operator', () => {
     assert.deepEqual(
       [lag, offsets.map((row) => [row.partition, row.lag, row.memberId])],
       [
-        60,
+        330,
         [
           [0, 60, sender.memberId],
-          [1, undefined, sender.memberId],
+          // A partition without an offset counts from its start.
+          [1, 90, sender.memberId],
+          [2, 90, undefined],
+          [3, 90, undefined],
         ],
       ],
     )
@@ -570,10 +573,10 @@ describe('an operator', () => {
     const lag = (): number => one.metrics.value('robustmq_kafka_group_lag', { group: 'g', topic: 't' })
     await commit(one, 3)
     await world.pass(5000)
-    assert.equal(lag(), 90)
+    assert.equal(lag(), 4 * 90)
     await one.call(DELETE_GROUPS, { groupIds: ['g'] })
     await world.pass(5000)
     assert.equal(lag(), 0)
-    assert.deepEqual(backlogs, ['g 90', 'end', 'end'])
+    assert.deepEqual(backlogs, ['g 360', 'end', 'end'])
   })
 })
