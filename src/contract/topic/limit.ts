@@ -47,6 +47,10 @@ export function formatLimit(value: number, unit: Unit): string {
   return unit === 'ms' ? formatDuration(value) : unit === 'bytes' ? formatSize(value) : String(value)
 }
 
+/** Ends the sentence about a lowered limit on stored messages. The deletion of a held change waits for its confirmation. */
+export const deletionText = (unit: Unit, isHeld: boolean): string =>
+  `; ${unit === 'ms' ? 'older messages' : 'the oldest messages beyond it'} are ${isHeld ? 'then deleted' : 'deleted now,'} permanently`
+
 /** Ends a sentence about a limit that spares them. */
 export const EXCEPT_UNREAD = ', except for unread messages'
 

@@ -7,7 +7,17 @@ import { snakeCase } from '#base/config/schema'
 import { covers, filterLevels, overlaps } from '#base/filter-relation'
 import type { Effect, EffectKind } from '../change/effect.ts'
 import type { StorageModel } from '../client/engine-client.ts'
-import { AGE_MS_MAX, describeRow, describeSource, EXCEPT_UNREAD, formatLimit, type Limit, SETTING_KEYS, type Unit } from './limit.ts'
+import {
+  AGE_MS_MAX,
+  deletionText,
+  describeRow,
+  describeSource,
+  EXCEPT_UNREAD,
+  formatLimit,
+  type Limit,
+  SETTING_KEYS,
+  type Unit,
+} from './limit.ts'
 import { changedFilters } from './policy-difference.ts'
 import type { PolicyRow } from './policy-inputs.ts'
 import type { LogKind, PartitionedTopic, ResolvedTopic, TopicPolicy } from './topic-policy.ts'
@@ -40,6 +50,8 @@ export interface Finding extends Pick<TopicEffect, 'kind' | 'loss'> {
   readonly filter: string
   readonly subject: string
   readonly text: string
+  /** Set if a lowered limit in this unit deletes stored messages. */
+  readonly deletesBy?: Unit | undefined
 }
 
 /** What happens at once when `policy` replaces that of `before`. That leaves out the side effects, which are held. */
@@ -54,19 +66,22 @@ export function immediateEffects(
   const regions = new TopicResolver(policy, [previous]).regionsWithin(changedFilters(before.policy, policy))
   if (regions === undefined) return [{ kind: 'data-loss', message: TOO_MANY, filters: [] }]
   const edited = new Set(policy.inputs.rows.filter((row) => !isSame(row, before.policy.versionOf(row))))
-  return merge([
-    ...sharedLosses(before, after),
-    ...regions.flatMap((filter) => [
-      ...lossesIn(filter, before, after),
-      ...weakenings(filter, before.resolve(filter), after.resolve(filter), isCluster),
-      ...overruledIn(filter, after.resolve(filter), edited),
-    ]),
-    ...[...edited].flatMap((row) => hiddenKeysOf(row, policy)),
-    ...partitioned.flatMap((topic) => [
-      ...partitionLosses(topic, before, after),
-      ...overruledInPartitions(topic, after.resolve(topic.name), edited),
-    ]),
-  ])
+  return merge(
+    [
+      ...sharedLosses(before, after),
+      ...regions.flatMap((filter) => [
+        ...lossesIn(filter, before, after),
+        ...weakenings(filter, before.resolve(filter), after.resolve(filter), isCluster),
+        ...overruledIn(filter, after.resolve(filter), edited),
+      ]),
+      ...[...edited].flatMap((row) => hiddenKeysOf(row, policy)),
+      ...partitioned.flatMap((topic) => [
+        ...partitionLosses(topic, before, after),
+        ...overruledInPartitions(topic, after.resolve(topic.name), edited),
+      ]),
+    ],
+    false,
+  )
 }
 
 /** Whether anything can happen when a hold ends while `others` continue. This must not depend on which Kafka topics a node knows of. */
@@ -96,13 +111,13 @@ function effectsAtEnd(
     return losses.some(({ kind }) => kind === 'data-loss') ? losses : [...losses, ...elsewhere().slice(0, 1)]
   })
   const inPartitions = (partitioned ?? []).flatMap((topic) => partitionLosses(topic, during, after))
-  return merge([...sharedLosses(during, after), ...findings, ...inPartitions])
+  return merge([...sharedLosses(during, after), ...findings, ...inPartitions], true)
 }
 
 function lowered(kind: EffectKind, filter: string, subject: string, what: string, unit: Unit, was: Limit, is: Limit): readonly Finding[] {
   if (is.value >= was.value) return []
   const text = `${what} falls from ${formatLimit(was.value, unit)} to ${formatLimit(is.value, unit)}, by ${describeSource(is.source)}`
-  return [{ kind, filter, subject, text }]
+  return [{ kind, filter, subject, text, deletesBy: kind === 'data-loss' ? unit : undefined }]
 }
 
 type LimitPair = readonly [consumed: Limit, unread: Limit]
@@ -271,7 +286,7 @@ function overruledInPartitions(topic: PartitionedTopic, settings: ResolvedTopic,
 }
 
 /** One effect for all regions with the same finding. */
-export function merge(findings: readonly Finding[]): readonly TopicEffect[] {
+export function merge(findings: readonly Finding[], isHeld = false): readonly TopicEffect[] {
   const groups = new Map<string, Finding & { readonly filters: string[] }>()
   for (const finding of findings) {
     const key = `${finding.subject}\0${finding.text}`
@@ -279,9 +294,9 @@ export function merge(findings: readonly Finding[]): readonly TopicEffect[] {
     group.filters.push(finding.filter)
     groups.set(key, group)
   }
-  const effects = [...groups.values()].slice(0, EFFECTS_MAX).map(({ kind, subject, text, loss, filters }) => ({
+  const effects = [...groups.values()].slice(0, EFFECTS_MAX).map(({ kind, subject, text, loss, deletesBy, filters }) => ({
     kind,
-    message: `${subject} ${listOf(filters)}: ${text}`,
+    message: `${subject} ${listOf(filters)}: ${text}${deletesBy === undefined ? '' : deletionText(deletesBy, isHeld)}`,
     loss,
     filters,
   }))

@@ -160,7 +160,10 @@ describe('a side effect', () => {
       effects.map(({ message, isHeld }) => [message, isHeld]),
       [
         ["topics 'plant/#': messages no longer go to the archive 'cold'", true],
-        ["topics 'plant/#': retention falls from 1825d to 7d, by engine.retention.max_age, except for unread messages", true],
+        [
+          "topics 'plant/#': retention falls from 1825d to 7d, by engine.retention.max_age, except for unread messages; older messages are then deleted permanently",
+          true,
+        ],
       ],
     )
     await clock.pass(400 * DAY)
@@ -304,9 +307,12 @@ describe('unread messages', () => {
   it('are newly limited by an own max_age or max_bytes above the default', async (context) => {
     const { settings, set, update } = await setUp(context, configOf([{ filter: '#', model: 'independent' }]))
     assert.deepEqual(lossesOf(await update('a', { filter: 'a/#', max_age: '30d', max_bytes: '20GiB' })), [
-      ["topics 'a/#': for unread messages, retention falls from unlimited to 30d, by max_age of the topic settings 'a'", false],
       [
-        "topics 'a/#': for unread messages, the size of each topic falls from unlimited to 20GiB, by max_bytes of the topic settings 'a'",
+        "topics 'a/#': for unread messages, retention falls from unlimited to 30d, by max_age of the topic settings 'a'; older messages are deleted now, permanently",
+        false,
+      ],
+      [
+        "topics 'a/#': for unread messages, the size of each topic falls from unlimited to 20GiB, by max_bytes of the topic settings 'a'; the oldest messages beyond it are deleted now, permanently",
         false,
       ],
     ])
@@ -321,7 +327,10 @@ describe('unread messages', () => {
     await holds.confirmChange('topics-1')
 
     assert.deepEqual(lossesOf(await set('a')), [
-      ["topics 'a/#': for unread messages, retention falls from unlimited to 30d, by max_age of the [[topic]] table '#'", true],
+      [
+        "topics 'a/#': for unread messages, retention falls from unlimited to 30d, by max_age of the [[topic]] table '#'; older messages are then deleted permanently",
+        true,
+      ],
     ])
     assert.deepEqual(unreadOf(settings, 'a/1'), [true, FOR_EVER])
     await holds.confirmChange('topics-2')
@@ -337,8 +346,8 @@ describe('unread messages', () => {
       settings.reload(configOf([], { unread, max_age: '1d', max_bytes: '1GiB' }))
       await settings.record()
       assert.deepEqual(logged, [
-        `topics '#': the size of the shared logs falls from 10GiB to 1GiB, by engine.retention.max_bytes${ending}`,
-        `topics '#': retention falls from 7d to 1d, by engine.retention.max_age${ending}`,
+        `topics '#': the size of the shared logs falls from 10GiB to 1GiB, by engine.retention.max_bytes${ending}; the oldest messages beyond it are deleted now, permanently`,
+        `topics '#': retention falls from 7d to 1d, by engine.retention.max_age${ending}; older messages are deleted now, permanently`,
       ])
     }
   })

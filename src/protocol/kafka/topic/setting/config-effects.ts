@@ -4,7 +4,7 @@
 import type { Config } from '#base/config/schema'
 import type { Effect, EffectKind } from '#contract/change/effect'
 import { STRIPE_REPLICAS } from '#contract/client/stripe-set'
-import { describeSource, EXCEPT_UNREAD, formatLimit, NO_LIMIT, type Unit } from '#contract/topic/limit'
+import { deletionText, describeSource, EXCEPT_UNREAD, formatLimit, NO_LIMIT, type Unit } from '#contract/topic/limit'
 import { canArchive } from '#contract/topic/topic-policy'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { ignoredConfigs } from './ignored-configs.ts'
@@ -52,7 +52,7 @@ export class ConfigEffects {
 
   /** What happens when the topic's hold is confirmed. */
   ofHold(topic: ConfiguredTopic): readonly ConfigEffect[] {
-    return topic.held === undefined ? [] : this.#losses(topic, { ...topic, held: undefined })
+    return topic.held === undefined ? [] : this.#losses(topic, { ...topic, held: undefined }, true)
   }
 
   #redundancyOf(topic: ConfiguredTopic) {
@@ -89,11 +89,13 @@ export class ConfigEffects {
     }
   }
 
-  #losses(before: ConfiguredTopic, after: ConfiguredTopic): readonly ConfigEffect[] {
+  #losses(before: ConfiguredTopic, after: ConfiguredTopic, isHeld = false): readonly ConfigEffect[] {
     const [was, is] = [this.#limitsOf(before), this.#limitsOf(after)]
     const lowered = (what: string, unit: Unit, from: number, amount: number, cause = ''): readonly ConfigEffect[] => {
       const text = `${what} falls from ${formatLimit(from, unit)} to ${formatLimit(amount, unit)}${cause}`
-      return amount < from ? [{ ...about(after, 'data-loss', text), keeps: { unit, amount } }] : []
+      // A compaction delay has no cause, and deletes only replaced values.
+      const deletion = cause === '' ? '' : deletionText(unit, isHeld)
+      return amount < from ? [{ ...about(after, 'data-loss', text + deletion), keeps: { unit, amount } }] : []
     }
     const expiry = was.partitions.expires ? '' : 'cleanup.policy gains "delete", so '
     const exception = is.unreadAge.value > is.age.value ? EXCEPT_UNREAD : ''
