@@ -9,6 +9,7 @@ import {
   type ConnectorHost,
   ConnectorService,
   Connectors,
+  connectorBacklogs,
   connectorChanges,
   connectorReaders,
   connectorRoutes,
@@ -18,6 +19,7 @@ import {
   MirrorService,
   mirrorRoutes,
   Sites,
+  siteBacklogs,
 } from '#connector'
 import type { AuditFeed } from '#contract/client/audit'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
@@ -84,6 +86,8 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
     publishAdviceOf: (topic) => broker.protocols.flatMap((protocol) => protocol.publishAdviceOf?.(topic) ?? []),
   })
   const links = new LinkService(connectors, sites, engine, ports.clock, nodes)
+  broker.shared.observers.backlogs.addSource('connector', connectorBacklogs(service, connectors))
+  broker.shared.observers.backlogs.addSource('site', siteBacklogs(links))
   const mirrors = new MirrorService(connectors, nodes)
   const changes = connectorChanges(connectors, (name, table) => service.set(name, table))
   return {

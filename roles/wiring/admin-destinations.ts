@@ -43,7 +43,16 @@ const BROKER_RESOURCES: ReadonlySet<string> = new Set([
 ])
 
 /** Brokers and engines serve these alike. */
-const SHARED_RESOURCES: ReadonlySet<string> = new Set(['logs', 'messages', 'registry', 'schemas', 'series', 'topics', 'unread'])
+const SHARED_RESOURCES: ReadonlySet<string> = new Set([
+  'logs',
+  'messages',
+  'registry',
+  'schemas',
+  'series',
+  'topic-sizes',
+  'topics',
+  'unread',
+])
 
 /** Undefined when a node with these roles serves the request itself. */
 export function destinationOf(roles: readonly string[], method: string, { pathname, searchParams }: URL): Destination | undefined {

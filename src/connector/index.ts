@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+export { connectorBacklogs, siteBacklogs } from './admin/connector-backlogs.ts'
 export { connectorChanges } from './admin/connector-changes.ts'
 export { connectorReaders } from './admin/connector-readers.ts'
 export { ConnectorService } from './admin/connector-service.ts'

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The latest depths and the history of one tenant's queues, or of its groups of one kind, as this process has measured them.
 import { BoundedMap } from '#base/collection/bounded-map'
+import { Highest } from '#base/collection/highest'
 import { PeakRing, type Peaks, type Resolution, UNKNOWN } from './peak-ring.ts'
 
 export const RANGES = ['5m', '1h', '24h'] as const
@@ -46,30 +47,6 @@ const keyOf = ({ name, vhost }: BacklogName): string => (vhost === undefined ? n
 /** At least 1, so that an empty queue outweighs a deleted one. */
 const weightOf = ({ messages, rates }: BacklogSample): number => 1 + messages + (rates?.enqueued ?? 0)
 
-/** Keeps the `count` highest of any number of samples, in O(count) memory. */
-class Highest {
-  readonly #count: number
-  readonly #rankOf: (sample: BacklogSample) => number
-  readonly #kept: BacklogSample[] = []
-  #threshold = 0
-
-  constructor(count: number, rankOf: (sample: BacklogSample) => number) {
-    this.#count = count
-    this.#rankOf = rankOf
-  }
-
-  /** Ignores the rank 0. */
-  add(sample: BacklogSample): void {
-    if (this.#rankOf(sample) > this.#threshold && this.#kept.push(sample) > 2 * this.#count)
-      this.#threshold = this.#rankOf(this.sorted().at(-1) ?? sample)
-  }
-
-  sorted(): readonly BacklogSample[] {
-    this.#kept.sort((a, b) => this.#rankOf(b) - this.#rankOf(a)).splice(this.#count)
-    return this.#kept
-  }
-}
-
 /** Takes every queue or group that the process measures. A round that is never ended leaves the previous largest backlogs in place. */
 export interface BacklogRound {
   add(sample: BacklogSample): void
@@ -88,8 +65,8 @@ export class BacklogTable {
   }
 
   startRound(nowMs: number, seriesMax: number): BacklogRound {
-    const largest = new Highest(LARGEST_MAX, ({ messages }) => messages)
-    const unrecorded = new Highest(seriesMax, (sample) => this.#rank(keyOf(sample), weightOf(sample)))
+    const largest = new Highest<BacklogSample>(LARGEST_MAX, ({ messages }) => messages)
+    const unrecorded = new Highest<BacklogSample>(seriesMax, (sample) => this.#rank(keyOf(sample), weightOf(sample)))
     return {
       add: (sample) => {
         largest.add(sample)

@@ -5,19 +5,28 @@ import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { type ApiRoute, MISSING_NODES, missingIn, RequestProblem, TIME, tenantRoute } from '#contract/http/route'
 import { LARGEST_MAX, RANGES, RESOLUTIONS } from './backlog-table.ts'
-import { BACKLOG_KINDS, type Backlogs } from './backlogs.ts'
+import { BACKLOG_KINDS, type Backlogs, RECORDED_KINDS } from './backlogs.ts'
 import { UNKNOWN } from './peak-ring.ts'
 
 const READ = { method: 'get', tag: 'Subscriptions', role: 'viewer' } as const
 const NAME = {
-  kind: z.enum(BACKLOG_KINDS).describe('"kafka-group" includes share groups.'),
+  kind: z.enum(RECORDED_KINDS).describe('"kafka-group" includes share groups.'),
   name: z.string().describe('For a shared subscription, $share/GROUP/FILTER.'),
   vhost: z.string().optional().describe('The virtual host of a queue; "/" by default.'),
 }
 const MESSAGES = z.number().int().describe('Includes the messages that are delivered and not yet acknowledged.')
 const RATE = z.number().optional().describe('Queues only, per second.')
 
-const BACKLOG = z.object({ ...NAME, messages: MESSAGES, isEstimate: z.boolean(), measuredAt: TIME }).meta({ id: 'Backlog' })
+const KIND = z.enum(BACKLOG_KINDS)
+const BACKLOG = z
+  .object({
+    ...NAME,
+    kind: KIND.describe('"kafka-group" includes share groups.'),
+    messages: MESSAGES,
+    isEstimate: z.boolean(),
+    measuredAt: TIME,
+  })
+  .meta({ id: 'Backlog' })
 const POINT = z
   .object({
     time: TIME.describe('Start of the step. Each value is the highest in the step.'),
@@ -32,12 +41,21 @@ export const largestBacklogsRoute = (backlogs: Backlogs): ApiRoute =>
     {
       ...READ,
       path: '/backlogs',
-      summary: 'List the queues, consumer groups and shared subscriptions with the largest backlogs',
-      query: z.object({ limit: z.coerce.number().int().min(1).max(LARGEST_MAX).default(20) }),
-      reply: z.object({ data: z.array(BACKLOG), meta: z.object(MISSING_NODES) }),
+      summary: 'List the queues, groups, sessions, connectors and sites with the largest backlogs',
+      query: z.object({
+        limit: z.coerce.number().int().min(1).max(LARGEST_MAX).default(20),
+        kind: KIND.optional().describe('Ranks only this kind.'),
+      }),
+      reply: z.object({
+        data: z.array(BACKLOG),
+        meta: z.object({
+          incomplete: z.array(KIND).optional().describe('The kinds that are still being counted, or that cannot all be counted now.'),
+          ...MISSING_NODES,
+        }),
+      }),
     },
-    async ({ query: { limit } }) => {
-      const { entries, missing } = await backlogs.largest(limit)
+    async ({ query: { limit, kind: only } }) => {
+      const { entries, missing, incomplete } = await backlogs.largest(limit, only)
       const data = entries.map(({ kind, name, vhost, messages, isEstimate = false, measuredMs }) => ({
         kind,
         name,
@@ -46,7 +64,7 @@ export const largestBacklogsRoute = (backlogs: Backlogs): ApiRoute =>
         isEstimate,
         measuredAt: formatRfc3339(measuredMs),
       }))
-      return { data, meta: missingIn(missing) }
+      return { data, meta: { ...(incomplete.length > 0 && { incomplete: [...incomplete] }), ...missingIn(missing) } }
     },
   )
 

@@ -1,12 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // The depth of one tenant's queues and groups, now and over time (D-3060). The process that measures one keeps its history in memory, and
-// a query merges all nodes. This class has no timer: each protocol reports its own rounds of measurement.
+// a query merges all nodes. This class has no timer: each protocol reports its own rounds of measurement. Sessions, connectors and
+// sites have no history, and the node that is asked counts them (D-4571).
+import { Measurement } from '#base/async/measurement'
+import { Highest } from '#base/collection/highest'
+import { ignoreFailure } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
-import { type BacklogName, type BacklogRound, type BacklogSample, BacklogTable, type Range } from './backlog-table.ts'
+import { type BacklogName, type BacklogRound, type BacklogSample, BacklogTable, LARGEST_MAX, type Range } from './backlog-table.ts'
 import { type Peaks, UNKNOWN } from './peak-ring.ts'
 
-export const BACKLOG_KINDS = ['queue', 'kafka-group', 'rocketmq-group', 'shared-subscription'] as const
+export const RECORDED_KINDS = ['queue', 'kafka-group', 'rocketmq-group', 'shared-subscription'] as const
+const COUNTED_KINDS = ['session', 'connector', 'site'] as const
+export const BACKLOG_KINDS = [...RECORDED_KINDS, ...COUNTED_KINDS] as const
+type RecordedKind = (typeof RECORDED_KINDS)[number]
+type CountedKind = (typeof COUNTED_KINDS)[number]
 type BacklogKind = (typeof BACKLOG_KINDS)[number]
 
 interface Backlog extends BacklogSample {
@@ -14,6 +22,15 @@ interface Backlog extends BacklogSample {
   readonly measuredMs: number
 }
 
+/** Yields every reader of a kind, in short steps. Undefined stands for readers that cannot be counted now. */
+export type BacklogSource = () => AsyncIterable<readonly (BacklogSample | undefined)[]>
+
+interface Ranking {
+  readonly largest: readonly BacklogSample[]
+  readonly hasGaps: boolean
+}
+
+const COUNTING_WAIT_MS = 2000
 const SERIES_PER_PROCESS = 2000
 const SERIES_PER_TABLE = { min: 10, max: 500 } as const
 
@@ -39,7 +56,7 @@ export class SeriesBudget {
 
 type Queries = {
   largest(limit: number): Promise<readonly Backlog[]>
-  history(kind: BacklogKind, name: BacklogName, range: Range): Promise<readonly Peaks[]>
+  history(kind: RecordedKind, name: BacklogName, range: Range): Promise<readonly Peaks[]>
 }
 
 interface Merged<T> {
@@ -48,13 +65,14 @@ interface Merged<T> {
 }
 
 export class Backlogs {
-  readonly #clock: Pick<Clock, 'realtime'>
+  readonly #clock: Clock
   readonly #budget: SeriesBudget
   readonly #nodes: ClusterQueryClient<Queries>
-  readonly #tables = new Map<BacklogKind, BacklogTable>()
+  readonly #tables = new Map<RecordedKind, BacklogTable>()
+  readonly #counted = new Map<CountedKind, Measurement<Ranking>>()
   #isStopped = false
 
-  constructor(clock: Pick<Clock, 'realtime'>, nodes: Pick<ClusterQueries, 'share'>, budget: SeriesBudget) {
+  constructor(clock: Clock, nodes: Pick<ClusterQueries, 'share'>, budget: SeriesBudget) {
     this.#clock = clock
     this.#budget = budget
     this.#nodes = nodes.share<Queries>('backlogs', {
@@ -66,8 +84,12 @@ export class Backlogs {
     })
   }
 
+  addSource(kind: CountedKind, source: BacklogSource): void {
+    this.#counted.set(kind, new Measurement<Ranking>(this.#clock, { largest: [], hasGaps: false }, () => this.#rank(source)))
+  }
+
   /** A kind gets its table with its first sample. */
-  startRound(kind: BacklogKind): BacklogRound {
+  startRound(kind: RecordedKind): BacklogRound {
     const start = () => this.#tables.get(kind)?.startRound(this.#clock.realtime(), this.#budget.share)
     let round = start()
     return {
@@ -93,16 +115,20 @@ export class Backlogs {
   }
 
   /** Largest first. Every broker measures RocketMQ's groups, and two nodes may report a queue after a failover: the newest counts. */
-  async largest(limit: number): Promise<Merged<Backlog>> {
-    const { answers, missing } = await this.#nodes.all('largest', [limit])
-    const byAge = answers.flatMap(({ value }) => value).sort((a, b) => a.measuredMs - b.measuredMs)
+  async largest(limit: number, only?: BacklogKind): Promise<Merged<Backlog> & { readonly incomplete: readonly CountedKind[] }> {
+    const isWanted = (kind: BacklogKind): boolean => (only ?? kind) === kind
+    const counting = [...this.#counted].filter(([kind]) => isWanted(kind)).map(([kind, measurement]) => readCounted(kind, measurement))
+    const [{ answers, missing }, counted] = await Promise.all([this.#nodes.all('largest', [limit]), Promise.all(counting)])
+    const recorded = answers.flatMap(({ value }) => value).filter(({ kind }) => isWanted(kind))
+    const byAge = [...recorded, ...counted.flatMap(({ largest }) => largest)].sort((a, b) => a.measuredMs - b.measuredMs)
     const newest = new Map(byAge.map((backlog) => [JSON.stringify([backlog.kind, backlog.vhost, backlog.name]), backlog]))
     const sorted = [...newest].sort(([key, a], [otherKey, b]) => b.messages - a.messages || (key < otherKey ? -1 : 1))
-    return { entries: sorted.slice(0, limit).map(([, backlog]) => backlog), missing }
+    const incomplete = counted.flatMap(({ kind, isComplete }) => (isComplete ? [] : kind))
+    return { entries: sorted.slice(0, limit).map(([, backlog]) => backlog), missing, incomplete }
   }
 
   /** Oldest first. A node measures a whole queue or group, so the values of several nodes are not added. */
-  async history(kind: BacklogKind, name: BacklogName, range: Range): Promise<Merged<Peaks>> {
+  async history(kind: RecordedKind, name: BacklogName, range: Range): Promise<Merged<Peaks>> {
     const { answers, missing } = await this.#nodes.all('history', [kind, name, range])
     const steps = new Map<number, readonly number[]>()
     for (const [index, values] of answers.flatMap(({ value }) => value)) {
@@ -112,8 +138,25 @@ export class Backlogs {
     return { entries: [...steps].sort(([a], [b]) => a - b), missing }
   }
 
-  #close(kind: BacklogKind, table: BacklogTable): void {
+  async *#rank(source: BacklogSource): AsyncGenerator<Ranking, void> {
+    const largest = new Highest<BacklogSample>(LARGEST_MAX, ({ messages }) => messages)
+    let hasGaps = false
+    for await (const samples of source()) {
+      if (this.#isStopped) return
+      for (const sample of samples) if (sample !== undefined) largest.add(sample)
+      hasGaps ||= samples.includes(undefined)
+      yield { largest: largest.sorted(), hasGaps }
+    }
+  }
+
+  #close(kind: RecordedKind, table: BacklogTable): void {
     this.#tables.delete(kind)
     this.#budget.close(table)
   }
+}
+
+async function readCounted(kind: CountedKind, measurement: Measurement<Ranking>) {
+  const measured = await measurement.read(COUNTING_WAIT_MS).catch(ignoreFailure)
+  const largest = measured?.value.largest.map((sample): Backlog => ({ ...sample, kind, measuredMs: measured.atMs })) ?? []
+  return { kind, largest, isComplete: measured?.isComplete === true && !measured.value.hasGaps }
 }

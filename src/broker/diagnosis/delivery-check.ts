@@ -79,7 +79,7 @@ export class DeliveryCheck {
 
   constructor(nodes: ClusterQueries, deps: DiagnosisDeps) {
     this.#deps = deps
-    this.#nodes = nodes.share('deliveryClues', queriesOf(deps))
+    this.#nodes = nodes.share('deliveryFacts', queriesOf(deps))
   }
 
   /** The recorded disconnect and refusals of a client of any protocol. */

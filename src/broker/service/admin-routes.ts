@@ -114,7 +114,9 @@ function sessionAdminRoutes(services: BrokerServices, deps: SessionAdmin, all: A
   const { clients, allClients } = shared.network
   const { security } = shared.scopes
   const { events, allTraffic: traffic } = shared.observers
-  const sessions = new StoredSessions(TENANT, nodes, clock, meta, deps.reader, new SessionBacklogs(store, clock), clients, deps.expiry)
+  const backlogs = new SessionBacklogs(store, clock)
+  shared.observers.backlogs.addSource('session', () => backlogs.samples(deps.reader))
+  const sessions = new StoredSessions(TENANT, nodes, clock, meta, deps.reader, backlogs, clients, deps.expiry)
   const check = new DeliveryCheck(nodes, {
     clock,
     clients,

@@ -5,15 +5,17 @@
 import { LoopShare } from '#base/async/loop-share'
 import { hasExpired } from '#base/clock-correction'
 import { FilterList } from '#base/collection/filter-list'
+import { ignoreFailure } from '#base/error'
 import { type Clock, expiryTime } from '#base/port/clock'
 import { requireKnown } from '#contract/client/confirmation'
 import type { LogBacklog, QueuedPage } from '#contract/client/directory/session-directory'
 import type { LogId, Position } from '#contract/client/engine-client'
-import type { StoredSession } from '#contract/client/meta-client'
+import type { MetaClient, StoredSession } from '#contract/client/meta-client'
 import type { PageReader } from '#contract/client/page-reader'
 import { positionOf } from '#contract/record/backlog-start'
-import type { Subscription } from '#contract/record/session'
+import { type SessionKey, type Subscription, TENANT } from '#contract/record/session'
 import { isShared, ScanBudget, type ShardStore, startPositionIn } from '#messaging'
+import type { BacklogSample } from '../backlog/backlog-table.ts'
 import { type BacklogRange, countBacklogs, scanBacklog } from './log-backlog.ts'
 import { byStoredTime, decodePositions, type Entry, encodePositions, entryOf, fittingCount, type Positions } from './message-page.ts'
 
@@ -21,10 +23,20 @@ const COUNTED_PER_LOG_MAX = 10_000
 const SUMMARY_MESSAGES_MAX = 1000
 const SUMMARY_BYTES_MAX = 4 * 1024 * 1024
 const PAGE_BYTES_PER_LOG_MAX = 4 * 1024 * 1024
+const SESSIONS_PER_STEP = 100
 
 type Store = Pick<ShardStore, 'confirm' | 'extent' | 'logs' | 'logsOf' | 'isUnavailable' | 'describe' | 'heldBack' | 'read'>
 
 const logOf = ({ log }: BacklogRange): LogId => log
+
+function sampleOf({ session, cursors }: StoredSession, backlog: readonly LogBacklog[]): BacklogSample {
+  const inFlight = cursors.flatMap((cursor) => cursor.inFlight).filter(({ share }) => share === undefined)
+  return {
+    name: session.clientId,
+    messages: backlog.reduce((sum, { messages, estimate = messages }) => sum + estimate, inFlight.length),
+    isEstimate: backlog.some(({ isMore }) => isMore),
+  }
+}
 
 export class SessionBacklogs {
   readonly #store: Store
@@ -42,22 +54,43 @@ export class SessionBacklogs {
   }
 
   /** A count that is cheap enough for every row of a list. */
-  async summarize(stored: StoredSession): Promise<readonly LogBacklog[]> {
+  async summarize(stored: StoredSession, confirmed?: Map<LogId, boolean>): Promise<readonly LogBacklog[]> {
     const budget = new ScanBudget(this.#clock, { bytesMax: SUMMARY_BYTES_MAX })
-    return await this.#count(stored, (ranges) => countBacklogs(this.#store, ranges, budget, SUMMARY_MESSAGES_MAX, SUMMARY_MESSAGES_MAX))
+    const countIn = (ranges: readonly BacklogRange[]) =>
+      countBacklogs(this.#store, ranges, budget, SUMMARY_MESSAGES_MAX, SUMMARY_MESSAGES_MAX)
+    return await this.#count(stored, countIn, confirmed)
   }
 
-  /** An unknown log makes the count a lower bound. */
+  /** The `BacklogSource` of all persistent sessions. */
+  async *samples(reader: Pick<MetaClient, 'subscribers'>): AsyncGenerator<readonly (BacklogSample | undefined)[], void> {
+    const confirmed = new Map<LogId, boolean>()
+    for (let last: SessionKey | undefined = { tenant: TENANT, clientId: '' }; last !== undefined; ) {
+      const page: readonly StoredSession[] = await reader.subscribers(last, SESSIONS_PER_STEP)
+      const own = page.filter(({ session }) => session.tenant === TENANT)
+      const samples: (BacklogSample | undefined)[] = []
+      for (const stored of own.filter(({ session }) => session.expirySeconds > 0)) {
+        const backlog = await this.summarize(stored, confirmed).catch(ignoreFailure)
+        if (backlog !== undefined) samples.push(sampleOf(stored, backlog))
+        if (backlog?.some(({ isMore, estimate }) => isMore && estimate === undefined) ?? true) samples.push(undefined)
+      }
+      yield samples
+      last = own.at(-1)?.session
+    }
+  }
+
+  /** An unknown log makes the count a lower bound. `confirmed` has the logs that earlier counts have asked, and whether they are known. */
   async #count(
     stored: StoredSession,
     countIn: (ranges: readonly BacklogRange[]) => Promise<readonly LogBacklog[]>,
+    confirmed = new Map<LogId, boolean>(),
   ): Promise<readonly LogBacklog[]> {
     const ranges = await this.#rangesOf(stored)
-    if (ranges.length === 0) return []
-    const extents = await this.#store.confirm(ranges.map(logOf))
-    const unknown = new Set(ranges.map(logOf).filter((log) => extents.get(log)?.kind === 'unknown'))
-    const counts = await countIn(ranges.filter(({ log }) => !unknown.has(log)))
-    return [...counts, ...Array.from(unknown, (log) => ({ log, messages: 0, isMore: true }))]
+    const unasked = ranges.map(logOf).filter((log) => !confirmed.has(log))
+    const extents = unasked.length === 0 ? undefined : await this.#store.confirm(unasked)
+    for (const log of unasked) confirmed.set(log, extents?.get(log)?.kind !== 'unknown')
+    const unknown = ranges.filter(({ log }) => confirmed.get(log) === false)
+    const counts = await countIn(ranges.filter(({ log }) => confirmed.get(log)))
+    return [...counts, ...unknown.map(({ log }) => ({ log, messages: 0, isMore: true }))]
   }
 
   async page(stored: StoredSession, after: string | undefined, limit: number, payloadBytesMax: number): Promise<QueuedPage> {

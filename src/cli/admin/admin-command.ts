@@ -8,6 +8,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import type { AdminRequest } from '#base/port/http'
 import { toPathSegment } from '#base/text/path-segment'
+import { hasWildcard } from '#base/topic-filter'
 import type { Aggregate } from '#contract/client/search-client'
 import type { ClusterReport } from '../cluster/cluster-inspector.ts'
 import { clusterText } from '../cluster/status-text.ts'
@@ -35,6 +36,7 @@ import { countText, followSplit } from './split-progress.ts'
 import { logInBySso } from './sso-login.ts'
 import { collectSupportBundle } from './support-bundle.ts'
 import { deleteTenant, previewDeletion } from './tenant-deletion.ts'
+import { awaitSizes, type SizesReply, totalText } from './topic-sizes.ts'
 import { isCut, warnOfCutMessages } from './transfer/cut-payloads.ts'
 import { exportMessages } from './transfer/export-messages.ts'
 import { importMessages } from './transfer/import-messages.ts'
@@ -116,6 +118,11 @@ async function executeOnce(shell: Shell, target: Target, command: Command, value
   if (command.shows === 'split') return showSplit(shell, target, command, values, common)
   if (command.shows === 'erasure') return showErasure(shell, target, command, values, common)
   if (command.shows === 'undo') return showUndo(shell, target, command, values, common)
+  if (command.shows === 'sizes') return showSizes(shell, target, command, values, common)
+  if (command.words === 'topics show' && hasWildcard(String(values.get('path.topic')))) {
+    const sizes = must(findCommand('topics sizes'), 'the table of commands has "topics sizes"')
+    return showSizes(shell, target, sizes, new Map([['query.filter', values.get('path.topic')]]), common)
+  }
   if (command.shows === 'bundle') return showBundle(shell, target, command)
   if (command.shows === 'export' || command.shows === 'import') {
     const transfer = { shell, target, command, values }
@@ -172,6 +179,14 @@ function showReply(shell: Shell, command: Command, values: Values, reply: unknow
   else if (shows === 'usage') showUsage(shell, command, reply as UsageReply)
   else if (shows === 'bulk') shell.out(bulkText(command, reply as BulkReport))
   else shell.out(`${doneText(command, values)}\n`)
+}
+
+async function showSizes(shell: Shell, target: Target, command: Command, values: Values, common: CommonOptions): Promise<ExitCode> {
+  const result = await awaitSizes(shell, target, command, callOf(command, values))
+  if (result.kind === 'failed') return fail(shell, result)
+  showReply(shell, { ...command, shows: 'report' }, values, result.reply, common.isJson)
+  if (!common.isJson) shell.out(totalText(result.reply as SizesReply, shell.clock.realtime()))
+  return 0
 }
 
 async function showBundle(shell: Shell, target: Target, command: Command): Promise<ExitCode> {
@@ -368,8 +383,10 @@ function warnSkipped(shell: Shell, count: number): void {
 
 /** Warns that the result is incomplete if a node did not respond, and returns true in that case. */
 function warnMissingNodes(shell: Shell, reply: unknown): boolean {
-  const { missingNodes = [] } = (reply as { readonly meta?: Page['meta'] } | undefined)?.meta ?? {}
+  const { missingNodes = [], incomplete = [] } =
+    (reply as { readonly meta?: Page['meta'] & { readonly incomplete?: readonly string[] } } | undefined)?.meta ?? {}
   for (const node of missingNodes) shell.err(`node ${node} does not answer: the result is incomplete\n`)
+  if (incomplete.length > 0) shell.err(`not every ${incomplete.join(' or ')} is counted yet: the result is incomplete\n`)
   return missingNodes.length > 0
 }
 

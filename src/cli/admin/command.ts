@@ -71,6 +71,7 @@ export interface Command {
    * - 'changes': held changes with their effects
    * - 'undo': the `done` message, or the lines that the operator has to restore
    * - 'bundle': the responses of several routes, as one JSON document
+   * - 'sizes': a table of `columns` and their totals, once the measurement is complete
    * - 'cluster': the nodes and Raft groups of the cluster
    * - 'nothing': the `done` message
    * - 'backup': a summary, after saving the body to `local.file`
@@ -96,6 +97,7 @@ export interface Command {
     | 'changes'
     | 'undo'
     | 'bundle'
+    | 'sizes'
     | 'cluster'
     | 'nothing'
     | 'backup'

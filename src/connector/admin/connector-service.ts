@@ -28,13 +28,14 @@ import { maskedKeysOf } from '../run/connector-entries.ts'
 import type { LastError } from '../run/connector-status.ts'
 import type { ConnectorStats } from '../run/connector-supervisor.ts'
 import type { Connectors, KnownConnector } from '../run/connectors.ts'
-import type { DeadLetter } from '../run/dead-letter-reader.ts'
+import type { DeadLetter, DeadLetterPage, DeadLetterQuery } from '../run/dead-letter-reader.ts'
 import type { Edit } from '../run/hold/connector-holds.ts'
 import { backlogLoss, selectionOf } from '../run/hold/filter-change.ts'
 import type { Totals } from '../run/progress-store.ts'
 import { KAFKA_MIRROR } from '../source/kafka-mirror/mirror-type.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import { settingEffects } from './connector-changes.ts'
+import { DeadLetterCounts } from './dead-letter-counts.ts'
 import { type PreviewDeps, type PreviewedMessage, previewSample, previewStored } from './preview.ts'
 import { definitionHints } from './rule-hints.ts'
 
@@ -47,6 +48,8 @@ export interface ConnectorState extends Totals {
   readonly lastError?: LastError
   readonly lag?: { readonly records: number; readonly seconds: number }
   readonly rate?: number
+  /** The dead letters that are stored and not replayed. Undefined if they are not counted yet. */
+  readonly waitingDeadLetters?: number | undefined
   /** Without secrets. */
   readonly settings: ConnectorTable
 }
@@ -92,11 +95,13 @@ export class ConnectorService {
   readonly #clock: Clock
   readonly #cluster: ConnectorServiceDeps
   readonly #nodes: ClusterQueryClient<ConnectorRequests>
+  readonly #deadLetterCounts: DeadLetterCounts
 
   constructor(connectors: Connectors, clock: Clock, nodes: ClusterQueries, cluster: ConnectorServiceDeps) {
     this.#cluster = cluster
     this.#connectors = connectors
     this.#clock = clock
+    this.#deadLetterCounts = new DeadLetterCounts(clock, connectors)
     cluster.quota?.countStored('connectors', () => connectors.known.size)
     this.#nodes = nodes.share<ConnectorRequests>('connectors', {
       wake: async (name) => this.#connectors.supervisors.get(name)?.wake(),
@@ -127,7 +132,10 @@ export class ConnectorService {
         const state = isPaused ? 'paused' : problem === undefined ? 'starting' : 'blocked'
         return { name, type, settings, ...totals, state, ...(problem !== undefined && { lastError: { message: problem, atMs: 0 } }) }
       })
-    return { connectors: await Promise.all(connectors), missing }
+    const states = await Promise.all(connectors)
+    const counts = await this.#deadLetterCounts.of(states.flatMap(({ name, deadLetters }) => (deadLetters > 0 ? name : [])))
+    const counted = states.map((state) => ({ ...state, waitingDeadLetters: state.deadLetters > 0 ? counts.get(state.name) : 0 }))
+    return { connectors: counted, missing }
   }
 
   /** The stored table after `changes`, in which null removes a key and 'headers.accept' names one member. Undefined for an unknown name. */
@@ -220,9 +228,9 @@ export class ConnectorService {
   }
 
   /** The newest first. Undefined when there is no such connector. */
-  async deadLetters<T>(name: string, limit: number, excerptOf: (letter: DeadLetter) => T): Promise<readonly T[] | undefined> {
+  async deadLetters<T>(name: string, query: DeadLetterQuery, excerptOf: (letter: DeadLetter) => T): Promise<DeadLetterPage<T> | undefined> {
     if (!this.#connectors.known.has(name)) return undefined
-    return await this.#connectors.deadLetterReader(name).newest(limit, excerptOf)
+    return await this.#connectors.deadLetterReader(name).page(query, excerptOf)
   }
 
   /** Sends the dead letter of a record through the connector again, or all. Resolves with their number, rejects with notReady when the connector does not run. */

@@ -36,7 +36,8 @@ const CONNECTOR = z
       .optional(),
     rate: z.number().optional().describe('Messages forwarded in the last second.'),
     written: z.number().int().describe('Messages forwarded so far.'),
-    deadLetters: z.number().int().describe('Messages that the sink refused.'),
+    deadLetters: z.number().int().describe('Messages that the sink has refused so far, including replayed ones.'),
+    waitingDeadLetters: z.number().int().optional().describe('Dead letters that can be replayed, up to 100,000. Absent while unknown.'),
     lost: z
       .number()
       .int()

@@ -5,11 +5,10 @@ import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { decodeUtf8Start } from '#base/text/utf8'
-import { type ApiRoute, TIME, tenantRoute } from '#contract/http/route'
-import type { DeadLetter } from '../run/dead-letter-reader.ts'
+import { type ApiRoute, PAGE_QUERY, pageOf, TIME, tenantRoute } from '#contract/http/route'
+import type { DeadLetter, DeadLetterPage, DeadLetterQuery } from '../run/dead-letter-reader.ts'
 import { NAME } from './connector-name.ts'
 
-const LIMIT_MAX = 1000
 /** Listed payloads are truncated to this size. */
 const SHOWN_BYTES_MAX = 4096
 
@@ -25,9 +24,18 @@ const DEAD_LETTER = z
   })
   .meta({ id: 'DeadLetter' })
 
+const CURSOR = z
+  .string()
+  .regex(/^\d{1,10}-\d{1,15}$/, 'expected the `meta.next` of an earlier page')
+  .transform((text) => {
+    const [log = 0, position = 0] = text.split('-').map(Number)
+    return { log, position }
+  })
+  .describe('`meta.next` of the previous page; omit for the first page.')
+
 /** Both methods resolve with undefined for an unknown name. */
 interface DeadLetterService {
-  deadLetters<T>(name: string, limit: number, excerptOf: (letter: DeadLetter) => T): Promise<readonly T[] | undefined>
+  deadLetters<T>(name: string, query: DeadLetterQuery, excerptOf: (letter: DeadLetter) => T): Promise<DeadLetterPage<T> | undefined>
   replay(name: string, id: string | undefined): Promise<number | undefined>
 }
 
@@ -52,14 +60,15 @@ export const deadLetterRoutes = (service: DeadLetterService, owner = CONNECTOR):
         returnsMessages: true,
         summary: 'List dead letters, newest first',
         role: 'viewer',
-        query: z.object({ limit: z.coerce.number().int().min(1).max(LIMIT_MAX).default(100) }),
-        reply: z.object({ data: z.array(DEAD_LETTER) }),
+        query: z.object({ ...PAGE_QUERY, after: CURSOR.optional() }),
+        reply: pageOf(DEAD_LETTER),
         failures: [ERROR_CODES.notFound],
       },
-      async ({ params: { name }, query: { limit } }) => {
-        const letters = await service.deadLetters(name, limit, toResponse)
-        if (letters === undefined) throw unknown(name)
-        return { data: [...letters] }
+      async ({ params: { name }, query }) => {
+        const page = await service.deadLetters(name, query, toResponse)
+        if (page === undefined) throw unknown(name)
+        const { letters, total, next } = page
+        return { data: [...letters], meta: { total, next: next && `${next.log}-${next.position}` } }
       },
     ),
     tenantRoute(

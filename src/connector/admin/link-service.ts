@@ -14,7 +14,7 @@ import { LINK } from '../link/link-type.ts'
 import { filtersIn } from '../link/routes.ts'
 import { countBacklog } from '../run/backlog.ts'
 import type { Connectors } from '../run/connectors.ts'
-import type { DeadLetter } from '../run/dead-letter-reader.ts'
+import type { DeadLetter, DeadLetterPage, DeadLetterQuery } from '../run/dead-letter-reader.ts'
 import { connectorNameOf } from '../run/hold/filter-change.ts'
 import type { ReadStore } from '../run/log-reader.ts'
 import { NO_TOTALS, type Totals } from '../run/progress-store.ts'
@@ -124,9 +124,9 @@ export class LinkService {
   }
 
   /** The messages that a site has refused, newest first. Undefined if there is no such site. */
-  async deadLetters<T>(site: string, limit: number, excerptOf: (letter: DeadLetter) => T): Promise<readonly T[] | undefined> {
+  async deadLetters<T>(site: string, query: DeadLetterQuery, excerptOf: (letter: DeadLetter) => T): Promise<DeadLetterPage<T> | undefined> {
     if (!this.#sites.entries.entries.has(site)) return undefined
-    return await this.#connectors.deadLetterReader(connectorNameOf(site)).newest(limit, excerptOf)
+    return await this.#connectors.deadLetterReader(connectorNameOf(site)).page(query, excerptOf)
   }
 
   /** Sends a site one of its dead letters again, or all. Resolves with their number, or undefined if there is no such site. */

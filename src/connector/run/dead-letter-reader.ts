@@ -29,10 +29,25 @@ export interface DeadLetter {
 
 type LetterStore = Pick<ShardStore, 'confirm' | 'extent' | 'logsOf' | 'read'>
 
-interface RecordLocation {
+export interface RecordLocation {
   readonly log: LogId
   readonly position: Position
 }
+
+export interface DeadLetterQuery {
+  readonly limit: number
+  /** Lists only the dead letters that were stored before this one. */
+  readonly after?: RecordLocation | undefined
+}
+
+export interface DeadLetterPage<T> {
+  readonly letters: readonly T[]
+  readonly total: number
+  /** The `after` of the next page; undefined on the last. */
+  readonly next: RecordLocation | undefined
+}
+
+const byLocation = (a: RecordLocation, b: RecordLocation): number => a.log - b.log || a.position - b.position
 
 /** Only the newest dead letters are indexed. Older ones appear as these are replayed. */
 const LETTERS_MAX = 100_000
@@ -83,13 +98,16 @@ export class DeadLetterReader {
   }
 
   /** The newest first. They are read one at a time, because a thousand whole payloads may not fit in memory. */
-  async newest<T>(limit: number, excerptOf: (letter: DeadLetter) => T): Promise<readonly T[]> {
-    const excerpts: T[] = []
-    for (const location of [...(await this.locations()).values()].slice(-limit).reverse()) {
+  async page<T>({ limit, after }: DeadLetterQuery, excerptOf: (letter: DeadLetter) => T): Promise<DeadLetterPage<T>> {
+    const all = [...(await this.locations()).values()].sort(byLocation)
+    const rest = after === undefined ? all : all.filter((location) => byLocation(location, after) < 0)
+    const shown = rest.slice(-limit).reverse()
+    const letters: T[] = []
+    for (const location of shown) {
       const letter = await this.letterAt(location)
-      if (letter !== undefined) excerpts.push(excerptOf(letter))
+      if (letter !== undefined) letters.push(excerptOf(letter))
     }
-    return excerpts
+    return { letters, total: all.length, next: rest.length > limit ? shown.at(-1) : undefined }
   }
 
   /** Undefined when retention has removed it meanwhile. */

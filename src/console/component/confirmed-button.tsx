@@ -16,9 +16,12 @@ interface ConfirmedButtonProps {
   /** The success message. */
   readonly notice: string
   readonly onConfirmed?: () => void
+  /** The dialog's buttons, where 'Cancel' and `text` would be ambiguous. */
+  readonly choices?: readonly [dismiss: string, confirm: string]
 }
 
-export function ConfirmedButton({ text, question, explanation, api, actions, change, notice, onConfirmed }: ConfirmedButtonProps) {
+export function ConfirmedButton(props: ConfirmedButtonProps) {
+  const { text, question, explanation, api, actions, change, notice, onConfirmed, choices: [dismiss, confirm] = ['Cancel', text] } = props
   const dialog = useRef<HTMLDialogElement>(null)
   const [effects, setEffects] = useState<Effects>()
   const open = (): void => {
@@ -38,7 +41,7 @@ export function ConfirmedButton({ text, question, explanation, api, actions, cha
         <div aria-live="polite">{effects !== undefined && <EffectList effects={effects} />}</div>
         <div class="choices">
           <button type="button" onClick={close}>
-            Cancel
+            {dismiss}
           </button>
           <button
             type="button"
@@ -50,7 +53,7 @@ export function ConfirmedButton({ text, question, explanation, api, actions, cha
               void actions.run(() => api.apply(...change), notice)
             }}
           >
-            {text}
+            {confirm}
           </button>
         </div>
       </dialog>

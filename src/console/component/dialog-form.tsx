@@ -2,6 +2,7 @@
 // A button that opens a form in a dialog, and the form field components.
 import type { ComponentChildren, TargetedSubmitEvent } from 'preact'
 import { useRef, useState } from 'preact/hooks'
+import { TimeInput } from './time-input.tsx'
 
 interface DialogFormProps {
   /** Label of the opening button, and the dialog's heading. */
@@ -83,7 +84,17 @@ interface FieldProps {
   readonly isRequired?: boolean
 }
 
-export const Field = ({ name, label, note, type = 'text', value, placeholder, isRequired = false }: FieldProps) => (
+export const Field = (props: FieldProps) => (props.type === 'datetime-local' ? <TimeField {...props} /> : <TextField {...props} />)
+
+const TimeField = ({ name, label, note, value, isRequired = false }: FieldProps) => (
+  <div class="field">
+    <span>{label}</span>
+    <TimeInput name={name} label={label} value={value} isRequired={isRequired} describedBy={note && `note-${name}`} />
+    {note !== undefined && <small id={`note-${name}`}>{note}</small>}
+  </div>
+)
+
+const TextField = ({ name, label, note, type = 'text', value, placeholder, isRequired = false }: FieldProps) => (
   <label class="field">
     <span>{label}</span>
     <input

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Formats numbers, sizes and times for display.
+// Formats numbers, sizes and times for display. Every time is shown and entered in UTC, like those in the node's own messages (D-4573).
 
 const MINUTE = 60
 const HOUR = 3600
@@ -33,7 +33,8 @@ export const formatSince = (time: string): string => formatDuration((Date.now() 
 
 export const formatUntil = (time: string): string => formatDuration((Date.parse(time) - Date.now()) / 1000)
 
-export const formatTime = (time: string): string => new Date(time).toLocaleString('en-GB', { dateStyle: 'medium', timeStyle: 'medium' })
+export const formatTime = (time: string): string =>
+  `${new Date(time).toLocaleString('en-GB', { dateStyle: 'medium', timeStyle: 'medium', timeZone: 'UTC' })} UTC`
 
 /** The broker caps its counting; `isMore` marks a lower bound. */
 export function formatCappedCount(count: {
@@ -50,9 +51,5 @@ export function formatCappedCount(count: {
 export const formatLag = ({ lag, isLagEstimated }: { readonly lag: number; readonly isLagEstimated?: boolean | undefined }): string =>
   `${isLagEstimated === true ? 'about ' : ''}${formatCount(lag)}`
 
-/** Local time of day with milliseconds, as in '09:30:12.345'. */
-export const formatClock = (time: string): string => {
-  const date = new Date(time)
-  const part = (value: number, digits = 2): string => String(value).padStart(digits, '0')
-  return `${part(date.getHours())}:${part(date.getMinutes())}:${part(date.getSeconds())}.${part(date.getMilliseconds(), 3)}`
-}
+/** The time of day with milliseconds, as in '09:30:12.345Z'. */
+export const formatClock = (time: string): string => new Date(time).toISOString().slice(11)

@@ -13,13 +13,29 @@ export const PAYLOAD_ENCODINGS = [
   ['base64', 'In base64'],
 ] as const
 
-/** A truncated single-line preview. */
-export const PayloadLine = ({ of }: { readonly of: Payload }) => (
-  <code class="payload">
-    {of.payloadBytes === 0 ? <i class="muted">empty</i> : textOf(of, false).slice(0, 300)}
-    {of.payloadEncoding === 'base64' && of.payloadBytes > 0 && <span class="muted"> base64</span>}
-  </code>
-)
+const LINE_LENGTH_MAX = 300
+
+/** A single-line preview. Its label comes first, because a narrow cell hides the end. */
+export function PayloadLine({ of }: { readonly of: Payload }) {
+  const { payloadBytes, payloadEncoding } = of
+  if (payloadBytes === 0)
+    return (
+      <code class="payload">
+        <i class="muted">empty</i>
+      </code>
+    )
+  const text = textOf(of, false)
+  const isCut = text.length > LINE_LENGTH_MAX || (payloadEncoding !== 'json' && !isWhole(of))
+  const isBinary = payloadEncoding === 'hex' || payloadEncoding === 'base64'
+  const label = [isBinary && payloadEncoding, isCut && `start of ${formatBytes(payloadBytes)}`].filter(Boolean).join(', ')
+  return (
+    <>
+      {label !== '' && <span class="pill">{label}</span>}
+      {label !== '' && ' '}
+      <code class="payload">{isCut ? `${text.slice(0, LINE_LENGTH_MAX)}…` : text}</code>
+    </>
+  )
+}
 
 /** All that the API returned of a payload, with its size and encoding. */
 export function PayloadBlock({ of }: { readonly of: Payload }) {

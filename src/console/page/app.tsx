@@ -7,6 +7,7 @@ import { AdminApi, type Effects, type Login, loginIn, logOut } from '../api/admi
 import { readLogin, readSelectedTenant, storeLogin, storeSelectedTenant } from '../api/login-storage.ts'
 import { useTraffic } from '../api/traffic.ts'
 import { EffectsDialog } from '../component/effects.tsx'
+import { ErrorBoundary } from '../component/error-boundary.tsx'
 import { AccessPage } from './access/access.tsx'
 import { ExchangePage } from './amqp/exchange.tsx'
 import { ExchangesPage } from './amqp/exchanges.tsx'
@@ -53,7 +54,7 @@ import { OverviewPage, TenantOverviewPage } from './overview/overview.tsx'
 import { CLUSTER_SECTIONS, type PageProps } from './page.ts'
 import { RocketmqGroupPage } from './rocketmq/rocketmq-group.tsx'
 import { RocketmqGroupsPage } from './rocketmq/rocketmq-groups.tsx'
-import { useRoute } from './route.ts'
+import { linkTo, useRoute } from './route.ts'
 import { SchemaPage } from './schema/schema.tsx'
 import { SchemasPage } from './schema/schemas.tsx'
 import { TenantSelect } from './tenant/tenant-select.tsx'
@@ -193,17 +194,19 @@ function Console({ login, tenant, onChange, selectTenant }: ConsoleProps) {
       onLogout={() => onChange(undefined)}
     >
       {login.tenant === undefined && <TrialBanner api={api} role={login.role} />}
-      {traffic.value === null && Page !== undefined && !ALWAYS_AVAILABLE.includes(section) ? (
-        <p class="empty">This node serves no clients.</p>
-      ) : Detail !== undefined && name !== undefined ? (
-        <Detail key={name} name={name} {...common} />
-      ) : Page !== undefined ? (
-        <Page {...common} />
-      ) : tenant !== undefined ? (
-        <TenantOverviewPage api={api} tenant={tenant} traffic={traffic} />
-      ) : (
-        <OverviewPage api={api} route={route} traffic={traffic} />
-      )}
+      <ErrorBoundary link={linkTo(route.path, route.query)}>
+        {traffic.value === null && Page !== undefined && !ALWAYS_AVAILABLE.includes(section) ? (
+          <p class="empty">This node serves no clients.</p>
+        ) : Detail !== undefined && name !== undefined ? (
+          <Detail key={name} name={name} {...common} />
+        ) : Page !== undefined ? (
+          <Page {...common} />
+        ) : tenant !== undefined ? (
+          <TenantOverviewPage api={api} tenant={tenant} traffic={traffic} />
+        ) : (
+          <OverviewPage api={api} route={route} traffic={traffic} />
+        )}
+      </ErrorBoundary>
       {question && <EffectsDialog key={question} effects={question.effects} onAnswer={answer} />}
       {waiting && <LoginDialog onLogin={logInAgain} />}
     </Layout>

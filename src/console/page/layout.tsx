@@ -4,6 +4,8 @@
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Login } from '../api/admin-api.ts'
+import { useStaleSince } from '../api/stale-data.ts'
+import { formatTime } from '../component/format.ts'
 import { visibleText } from '../component/visible-text.tsx'
 import { CLUSTER_SECTIONS } from './page.ts'
 import { linkTo } from './route.ts'
@@ -102,6 +104,7 @@ interface LayoutProps {
 }
 
 export function Layout({ login, section, title, tenantSelect, onLogout, children }: LayoutProps) {
+  const staleSinceMs = useStaleSince()
   const main = useRef<HTMLElement>(null)
   /** Whether the menu is expanded. Only narrow screens collapse it. */
   const [isOpen, setOpen] = useState(false)
@@ -135,7 +138,12 @@ export function Layout({ login, section, title, tenantSelect, onLogout, children
           </button>
         </div>
       </header>
-      <main ref={main} tabIndex={-1}>
+      <main ref={main} tabIndex={-1} class={staleSinceMs === undefined ? undefined : 'stale'}>
+        {staleSinceMs !== undefined && (
+          <p class="notice warn" role="status">
+            This page could not be refreshed. It shows data from {formatTime(new Date(staleSinceMs).toISOString())}.
+          </p>
+        )}
         {children}
       </main>
     </div>

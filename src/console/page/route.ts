@@ -36,6 +36,19 @@ export function replaceRoute(link: string): void {
   dispatchEvent(new HashChangeEvent('hashchange'))
 }
 
+/**
+ * For a form whose input lives in the URL. `run` identifies the latest submission, and as a key restarts what shows the result, also
+ * when the same input is submitted again.
+ */
+export function useSubmission({ path, query }: PageRoute): { readonly run: string; readonly submit: (input: URLSearchParams) => void } {
+  const [repeats, setRepeats] = useState(0)
+  const submit = (input: URLSearchParams): void => {
+    if (String(input) === String(query)) setRepeats(repeats + 1)
+    else location.hash = linkTo(path, input)
+  }
+  return { run: `${repeats} ${query}`, submit }
+}
+
 export function useRoute(): PageRoute {
   const [hash, setHash] = useState(location.hash)
   useEffect(() => {

@@ -28,6 +28,7 @@ export function clusterTopicDirectory(
     topicPage: (after, limit, filter) => local.topicPage(after, limit, filter),
     topicLevel: (range) => local.topicLevel(range),
     measureTopic: (topic) => local.measureTopic(topic),
+    topicSizes: (filter) => local.topicSizes(filter),
     deleteTopic: (topic) => local.deleteTopic(topic),
     inMemory: (topic, deletes) => local.inMemory(topic, deletes),
   })
@@ -52,6 +53,7 @@ export function clusterTopicDirectory(
     topicPage: (after, limit, filter) => forward((node) => part.at(node, 'topicPage', [after, limit, filter], CALL_TIMEOUT_MS)),
     topicLevel: (range) => forward((node) => part.at(node, 'topicLevel', [range], CALL_TIMEOUT_MS)),
     measureTopic: (topic) => forward((node) => part.at(node, 'measureTopic', [topic], CALL_TIMEOUT_MS)),
+    topicSizes: (filter) => forward((node) => part.at(node, 'topicSizes', [filter], CALL_TIMEOUT_MS)),
     deleteTopic: (topic) => forward((node) => part.at(node, 'deleteTopic', [topic], CALL_TIMEOUT_MS)),
   }
   const hasPartialReplicas = (): boolean => engine.partialLogs().length > 0
@@ -72,6 +74,7 @@ export function clusterTopicDirectory(
       return (await inMemory(topic, true)).length > 0 || wasStored
     },
     topicLevel: (range) => withRecords((topics) => topics.topicLevel(range)),
+    topicSizes: (filter) => withRecords((topics) => topics.topicSizes(filter)),
     measureTopic: async (topic) => {
       const stored = await withRecords((topics) => topics.measureTopic(topic))
       return stored.length > 0 ? stored : await inMemory(topic, false)

@@ -4,13 +4,14 @@
 import * as z from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { isValidFilter } from '#base/topic-filter'
+import { formatRfc3339 } from '#base/text/rfc3339'
+import { hasWildcard, isValidFilter } from '#base/topic-filter'
 import type { Effect } from '#contract/change/effect'
 import { groupOfLog } from '#contract/client/cluster/replica-directory'
-import type { StoredTopic, TopicDirectory } from '#contract/client/directory/topic-directory'
+import { LARGEST_TOPICS_MAX, type StoredTopic, type TopicDirectory } from '#contract/client/directory/topic-directory'
 import { lossOf, type PreviewContext } from '#contract/http/preview'
 import { GROUP_ID } from '#contract/http/replicas'
-import { type ApiRoute, PAGE_QUERY, pageOf, tenantRoute, withField } from '#contract/http/route'
+import { type ApiRoute, PAGE_QUERY, pageOf, TIME, tenantRoute, withField } from '#contract/http/route'
 
 const TOPIC = z
   .object({
@@ -34,9 +35,58 @@ const MEASURED_TOPIC = TOPIC.extend({
     .describe('Current size. Retention removes messages; delivery does not.'),
 }).meta({ id: 'MeasuredTopic' })
 
+const SIZE = {
+  messages: z.number().int(),
+  bytes: z
+    .number()
+    .int()
+    .describe('One copy, including properties, before compression. Archived messages count only while they are on disk.'),
+  isEstimate: z.boolean().describe('A topic is partly corrupt, or too large to scan and extrapolated.'),
+}
+
+const TOPIC_SIZES = z
+  .object({
+    data: z.array(z.object({ topic: z.string(), ...SIZE })).describe('The largest topics by bytes, each with all its partitions.'),
+    meta: z
+      .object({
+        topics: z.number().int(),
+        ...SIZE,
+        isComplete: z.boolean().describe('False while the measurement continues. Repeat the request until it is true.'),
+        measuredAt: TIME,
+      })
+      .describe('The totals of all topics that match.'),
+  })
+  .meta({ id: 'TopicSizes' })
+
+const FILTER = z.string().refine(isValidFilter, 'expected a topic filter')
+const ONE_TOPIC = z.string().refine((topic) => !hasWildcard(topic), 'expected one topic, not a filter')
+
+const sizesRoute = (topics: TopicDirectory): ApiRoute =>
+  tenantRoute(
+    {
+      method: 'get',
+      path: '/topic-sizes',
+      tag: 'Topics',
+      summary: 'Show how much is stored under a topic filter, and its largest topics',
+      role: 'viewer',
+      query: z.object({
+        filter: FILTER.optional().describe('By default all topics, including those that begin with $.'),
+        limit: z.coerce.number().int().min(1).max(LARGEST_TOPICS_MAX).default(20),
+      }),
+      reply: TOPIC_SIZES,
+      failures: [ERROR_CODES.notReady, ERROR_CODES.quotaExceeded],
+    },
+    async ({ query: { filter = '', limit } }) => {
+      const { value, isComplete, atMs } = await topics.topicSizes(filter)
+      const { largest, topicCount, ...total } = value
+      return { data: largest.slice(0, limit), meta: { topics: topicCount, ...total, isComplete, measuredAt: formatRfc3339(atMs) } }
+    },
+  )
+
 export function topicRoutes(topics: TopicDirectory): readonly ApiRoute[] {
-  const common = { tag: 'Topics', params: z.object({ topic: z.string() }), failures: [ERROR_CODES.notFound] } as const
+  const common = { tag: 'Topics', params: z.object({ topic: ONE_TOPIC }), failures: [ERROR_CODES.notFound] } as const
   return [
+    sizesRoute(topics),
     tenantRoute(
       {
         method: 'get',
@@ -46,7 +96,7 @@ export function topicRoutes(topics: TopicDirectory): readonly ApiRoute[] {
         role: 'viewer',
         query: z.object({
           ...PAGE_QUERY,
-          filter: z.string().refine(isValidFilter, 'expected a topic filter').default('#').describe('Topic or filter.'),
+          filter: FILTER.default('#').describe('Topic or filter.'),
         }),
         reply: pageOf(TOPIC),
       },

@@ -145,7 +145,7 @@ export class TenantView implements TenantEngine, TenantScope {
     this.handover = new TenantHandover(this, node, node.initialPlacements(tenant))
     this.lineage = node.splits.lineage.scoped(this, this.handover.boundaries)
     this.feed.keepOrder(this.lineage, (log, batch) => node.splits.lineage.holdsLive(log) || this.handover.holdsLive(log, batch))
-    this.topics = new TopicList(tenant, table, node.topicQueries, {
+    this.topics = new TopicList(ports.clock, tenant, table, node.topicQueries, {
       logsOf: (filter) => queriedLogs(node, tenant, filter),
       removeTopic: (storage, topic) => this.removeTopic(storage, topic),
     })

@@ -2,14 +2,15 @@
 // What one replica's dictionary says about its topics. Results are JSON, because nodes that do not host the log ask for them.
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { matches } from '#base/topic-filter'
-import type { StoredTopic, TopicSize } from '#contract/client/directory/topic-directory'
+import { isInternalTopic, matches } from '#base/topic-filter'
+import type { StoredTopic, TopicSize, TopicSizes } from '#contract/client/directory/topic-directory'
 import { type LastMessage, lastMessageOf, type TopicChild } from '#contract/client/directory/topic-level'
 import type { EngineClient, LogId, Position } from '#contract/client/engine-client'
 import { type RecordBatch, RecordCursor } from '#contract/record/record-batch'
 import { FilterSet } from '../log/read/filter-set.ts'
 import { payloadBytesOf } from '../log/read/payloads.ts'
 import { lastOfReads } from '../log/search/last-match.ts'
+import { AFTER_SEPARATOR, nameAfter } from '../log/store/topic-rows.ts'
 import type { Stripe } from '../log/stripe.ts'
 import type { StripeMachine } from '../log/stripe-machine.ts'
 import type { TopicRow } from '../log/topic/topic.ts'
@@ -21,6 +22,8 @@ const IDS_STEP = 1000
 const TOPIC_ID_MAX = 2 ** 32 - 1
 /** Limits the scan for the size of a topic's external payloads. */
 const POINTER_SCAN = { pageBytes: 1024 * 1024, pagesMax: 32 } as const
+/** A page of sizes ends after this many topics, or once they have this many messages. */
+const SIZE_PAGE = { topicsMax: 256, messagesMax: 100_000 } as const
 
 export type TopicInLog = Omit<StoredTopic, 'log'>
 
@@ -110,7 +113,39 @@ export async function measureTopic({ machine }: Stripe, name: string): Promise<(
   const row = await machine.findTopic(name)
   if (stored === undefined || row === undefined || !hasRecords(machine, row)) return undefined
   machine.requireLocal(machine.start)
-  return { ...topicOf(row), size: await withExternalPayloads(machine, name, await sizeOfTopic(machine, stored, row)) }
+  const { scannedTo: _, ...size } = await sizeOfTopic(machine, stored, row)
+  return { ...topicOf(row), size: await withExternalPayloads(machine, name, size) }
+}
+
+export interface TopicSizePage {
+  readonly sizes: TopicSizes['largest']
+  /** The name at which the next page begins; absent on the last. */
+  readonly next?: string | undefined
+}
+
+/**
+ * The sizes of the matching topics from a name on, in the order of their names, which is the same on every replica. The filter '' matches
+ * all but internal topics. Rejects with notReady if the replica is partial.
+ */
+export async function measureTopics({ machine }: Stripe, filter: string, from: string): Promise<TopicSizePage> {
+  const { stored } = machine
+  if (stored === undefined) return { sizes: [] }
+  machine.requireLocal(machine.start)
+  const fixed = filter.replace(/(^|\/)[+#].*/s, '')
+  const to = fixed === '' ? undefined : fixed + AFTER_SEPARATOR
+  const rows = (await machine.readTopics((dictionary) => dictionary.byName(from || fixed, to, SIZE_PAGE.topicsMax))) ?? []
+  let messagesLeft: number = SIZE_PAGE.messagesMax
+  const sizes: TopicSizes['largest'][number][] = []
+  for (const row of rows) {
+    if (!hasRecords(machine, row) || (filter === '' ? isInternalTopic(row.name) : !matches(filter, row.name))) continue
+    if (messagesLeft <= 0) return { sizes, next: row.name }
+    const { scannedTo, ...counted } = await sizeOfTopic(machine, stored, row)
+    const { messages, bytes, isMore } = await withExternalPayloads(machine, row.name, counted)
+    messagesLeft -= messages
+    const factor = counted.isMore ? Math.max(1, (row.last + 1 - machine.start) / Math.max(1, scannedTo - machine.start)) : 1
+    sizes.push({ topic: row.name, messages: Math.round(messages * factor), bytes: Math.round(bytes * factor), isEstimate: isMore })
+  }
+  return { sizes, next: rows.length < SIZE_PAGE.topicsMax ? undefined : nameAfter(rows) }
 }
 
 /** A memory log has no dictionary, so its records are scanned. */

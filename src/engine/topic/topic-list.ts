@@ -2,12 +2,14 @@
 // The directory of a tenant's stored topics, assembled from one replica of each log. Topics are listed by log and topic id, so that the
 // cost of a page is independent of their number.
 
+import type { Measured } from '#base/async/measurement'
 import { slicesOf } from '#base/collection/slices'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import type { Clock } from '#base/port/clock'
 import { isCount, isString } from '#base/text/json-shape'
 import { hasWildcard, isInternalTopic } from '#base/topic-filter'
-import type { LocalTopics, MeasuredTopic, StoredTopic, TopicPage } from '#contract/client/directory/topic-directory'
+import type { LocalTopics, MeasuredTopic, StoredTopic, TopicPage, TopicSizes } from '#contract/client/directory/topic-directory'
 import { childOf, type LevelRange, mergeChildren, type TopicChild } from '#contract/client/directory/topic-level'
 import type { EngineClient, LogDescription, LogId, StorageType } from '#contract/client/engine-client'
 import type { TenantId } from '#contract/record/tenant'
@@ -21,8 +23,10 @@ import {
   locateTopic,
   measureInMemory,
   measureTopic,
+  measureTopics,
   readLastMessage,
 } from './replica-topics.ts'
+import { sumTopics, TopicMeasurements } from './topic-sizes.ts'
 
 /** Bounds the topics scanned per page when few of them match. */
 const SCANNED_MAX = 50_000
@@ -47,6 +51,7 @@ export const defineTopicQueries = (queries: LogQueries, engine: Pick<EngineClien
   last: queries.define('readLastMessage', [isString], (stripe, name: string) => readLastMessage(stripe, name, engine)),
   find: queries.define('findTopic', [isString], findTopic),
   measure: queries.define('measureTopic', [isString], measureTopic),
+  sizes: queries.define('measureTopics', [isString, isString], measureTopics),
   locate: queries.define('locateTopic', [isString], async (stripe, name: string) => {
     const { log } = stripe.machine
     const isCurrent = await catchUp(log)
@@ -64,12 +69,15 @@ export class TopicList implements LocalTopics {
   readonly #table: LogTable
   readonly #queries: TopicQueries
   readonly #engine: ListedEngine
+  readonly #sizes: TopicMeasurements
 
-  constructor(tenant: TenantId, table: LogTable, queries: TopicQueries, engine: ListedEngine) {
+  constructor(clock: Clock, tenant: TenantId, table: LogTable, queries: TopicQueries, engine: ListedEngine) {
     this.#tenant = tenant
     this.#table = table
     this.#queries = queries
     this.#engine = engine
+    const logsOf = (filter: string) => (filter === '' ? table.topicLogsOf(tenant) : engine.logsOf(filter)).filter(isDurable)
+    this.#sizes = new TopicMeasurements(clock, (filter) => sumTopics(logsOf(filter), queries.sizes, filter))
   }
 
   async topicPage(after: string | undefined, limit: number, filter: string): Promise<TopicPage> {
@@ -112,6 +120,10 @@ export class TopicList implements LocalTopics {
 
   measureTopic(name: string): Promise<readonly MeasuredTopic[]> {
     return queryAll(this.#engine.logsOf(name), this.#queries.measure, name)
+  }
+
+  topicSizes(filter: string): Promise<Measured<TopicSizes>> {
+    return this.#sizes.read(filter)
   }
 
   async inMemory(name: string, deletes: boolean): Promise<readonly MeasuredTopic[]> {

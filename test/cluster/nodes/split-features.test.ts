@@ -102,6 +102,7 @@ test('stored and retained messages reach the other broker, and every role finds 
   assert.deepEqual(await payloads(await subscriber(second, 'plant/#'), 1), READINGS.slice(2))
   await assertOnEveryRole('/retained', 'topic', ['plant/1'])
   await assertOnEveryRole('/topics', 'topic', ['plant/1'])
+  await assertOnEveryRole('/topic-sizes?filter=plant/%23', 'messages', [READINGS.length])
   await assertOnEveryRole('/messages?topic=plant/1&order=oldest&where=payload.temp>30', 'payload', READINGS.slice(1))
   await sensor.publish('tree/stored', '1', { qos: 1 })
   await assertOnEveryRole('/topic-tree?prefix=tree/', 'topic', ['tree/stored'])

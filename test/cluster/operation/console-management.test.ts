@@ -244,7 +244,7 @@ const STEPS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
     await visit(page, `topics/${encodeURIComponent(topic)}`)
     await page.getByRole('heading', { name: 'big' }).waitFor()
     await button(page, 'Download messages').click()
-    await page.getByLabel('From', { exact: true }).fill('now-1h')
+    await page.getByLabel('From (UTC)', { exact: true }).fill('now-1h')
     await button(page, 'Download').click()
     const [, command] = String(await page.getByText('the messages exceed 256 MiB').textContent()).split('\nrobustmq ctl ')
     const words = String(execFileSync('sh', ['-c', `printf '%s\\n' ${command}`]))

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ConnectorApi, PASSWORD } from '../connector-api.ts'
-import { acceptEffects, launchChromium, logIn, openPage, screenshot } from '../console-browser.ts'
+import { acceptEffects, checkLayout, launchChromium, logIn, openPage, screenshot } from '../console-browser.ts'
 import { eventually } from '../eventually.ts'
 import { MetaCluster } from '../meta-cluster.ts'
 import { fill } from '../nodes/placement-api.ts'
@@ -59,8 +59,8 @@ test('an admin finds a topic, drains its node, follows and speeds up the move, a
   await card.getByText('meta, broker, engine').waitFor()
   await card.getByRole('button', { name: 'Drain' }).click()
   await page.getByRole('button', { name: `Drain node ${host}` }).click()
-  await card.getByText('Drained', { exact: true }).waitFor()
-  await screenshot(page, 'nodes')
+  await card.getByText(/^Draining; \d+ groups still need its vote$/).waitFor()
+  await checkLayout(page, 'draining')
 
   await open('Moves')
   await page.getByRole('row', { name: new RegExp(`Node ${host} Node \\d copying .* of 4\\d.* [KM]iB/s \\d+ (s|min)`) }).waitFor()
@@ -72,6 +72,8 @@ test('an admin finds a topic, drains its node, follows and speeds up the move, a
   await page.getByText('No replica is being moved.').waitFor()
 
   await open('Nodes and groups')
+  await card.getByText(/^Drained; \d+ groups still need its vote$/).waitFor()
+  await checkLayout(page, 'drained')
   await card.getByRole('button', { name: 'Remove' }).click()
   await page.getByRole('button', { name: `Remove node ${host}` }).click()
   await acceptEffects(page, 'metadata keeps 2 copies')

@@ -44,4 +44,27 @@ test('with split roles, a tenant gets the depth, history and records of its own'
     await api.ask('POST', '/kafka/topics/orders/messages', { partition, key: `k${partition}`, payload: 'x' })
   const records = (await column('/messages?topic=orders', 'kafka')) as readonly Record<string, unknown>[]
   assert.deepEqual(records.map(({ key, partition, offset }) => `${key} ${partition}@${offset}`).sort(), ['k1 1@0', 'k5 5@0', 'k5 5@1'])
+
+  const sleeper = await connectAsync(`mqtt://127.0.0.1:${process.port}`, {
+    clientId: 'sleeper',
+    clean: false,
+    username: 'acme+ann',
+    password,
+  })
+  await sleeper.subscribeAsync('other', { qos: 1 })
+  await sleeper.endAsync()
+  await publish('other', 9)
+  await untilDepths([9])
+  // More topics than one page of a log has.
+  await api.ask(
+    'POST',
+    '/publish/bulk',
+    Array.from({ length: 900 }, (_, at) => ({ topic: `meter/${at}`, payload: '', qos: 1 })),
+  )
+  await eventually(async () => assert.deepEqual(await column('/topic-sizes?limit=2', 'messages'), [1500, 509]))
+  assert.deepEqual(await column('/topic-sizes?filter=orders', 'messages'), [3])
+  await eventually(async () =>
+    assert.match(JSON.stringify(await api.ask('GET', '/topic-sizes?filter=meter/%2B')), /"topics":900,"messages":900,/),
+  )
+  for (const path of ['/topic-sizes?filter=%23', '/backlogs']) assert.deepEqual(await column(path, 'messages', fixture.at().api), [])
 })

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PASSWORD } from '../connector-api.ts'
-import { launchChromium, logIn, openPage, openSection, screenshot } from '../console-browser.ts'
+import { checkLayout, launchChromium, logIn, openPage, openSection, screenshot } from '../console-browser.ts'
 import { eventually } from '../eventually.ts'
 import { edgeConfig, hubConfig, Installation } from '../link/link-fixture.ts'
 import { addSchema } from './transform-fixture.ts'
@@ -53,7 +53,12 @@ test('a transform is written against stored messages, and a message is followed 
   await page.getByRole('row', { name: /site7 Site site7\/cmd\/# waiting/ }).waitFor()
   await screenshot(page, 'message-status')
 
-  await openSection(page, 'Sites')
+  await openSection(page, 'Overview')
+  const backlog = page.getByRole('row', { name: 'site7 Site about 1' })
+  await backlog.waitFor()
+  await checkLayout(page, 'site-backlog')
+  await backlog.getByRole('link').click()
+  await page.getByRole('heading', { name: 'Sites' }).waitFor()
   const site = page.getByRole('row', { name: /site7/ })
   await site.getByText('1 waiting for up to').waitFor()
   await screenshot(page, 'sites')

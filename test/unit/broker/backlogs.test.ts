@@ -4,13 +4,15 @@ import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
 import { Backlogs, SeriesBudget } from '../../../src/broker/backlog/backlogs.ts'
+import { ManualClock } from '../engine/engine-node.ts'
 
 const DAY_MS = 86_400_000
 type Handlers = Record<string, (...parameters: unknown[]) => Promise<unknown>>
 
 /** One tenant on any number of nodes. */
 function cluster() {
-  const clock = { nowMs: 1000 * DAY_MS, realtime: () => clock.nowMs }
+  const clock = new ManualClock()
+  clock.nowMs = 1000 * DAY_MS
   const services: Handlers[] = []
   const all = async (method: string, parameters: unknown[]) => ({
     answers: await Promise.all(services.map(async (service, node) => ({ node, value: await service[method]?.(...parameters) }))),

@@ -2,9 +2,14 @@
 // The commands for the backlogs of queues, consumer groups and shared subscriptions.
 import { type Command, columns, command, operand, option } from '../command.ts'
 
+const KINDS = ['queue', 'kafka-group', 'rocketmq-group', 'shared-subscription', 'session', 'connector', 'site']
+
 export const BACKLOG_COMMANDS: readonly Command[] = [
-  command('backlogs list', 'GET /backlogs', 'List the queues, groups and shared subscriptions with the largest backlogs', {
-    options: [option('limit NUMBER', 'query.limit', 'Maximum number of rows (default 20, at most 100)', 'number')],
+  command('backlogs list', 'GET /backlogs', 'List the queues, groups, sessions, connectors and sites with the largest backlogs', {
+    options: [
+      option('limit NUMBER', 'query.limit', 'Maximum number of rows (default 20, at most 100)', 'number'),
+      option('kind KIND', 'query.kind', 'Rank only this kind', KINDS),
+    ],
     columns: columns(
       'KIND kind',
       'NAME name',

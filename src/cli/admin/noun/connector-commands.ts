@@ -6,7 +6,7 @@ const NAME = operand('NAME', 'path.name', 'Name of the connector: letters, digit
 const SITE = operand('SITE', 'path.name', 'User name of the site')
 const DEAD_LETTER_ID = { ...operand('ID', 'body.id', 'Id of the dead letter (default all)'), isOptional: true }
 const DEAD_LETTER_LIST = {
-  options: [option('limit N', 'query.limit', 'Maximum number of entries (default 100)', 'number')],
+  shows: 'pages' as const,
   columns: columns('ID id', 'REFUSED refusedAt time', 'TOPIC topic', 'PAYLOAD payload', 'REASON reason'),
 }
 const KEYS = {
@@ -14,7 +14,7 @@ const KEYS = {
   isOptional: true,
 }
 const FILE = option('file FILE', CONNECTOR_FILE, 'Read the keys from a TOML or JSON file: [[connector]] tables, or the JSON of show')
-const ITEM = itemForm('type state node lastError lag rate written deadLetters lost inputs whereErrors')
+const ITEM = itemForm('type state node lastError lag rate written deadLetters waitingDeadLetters lost inputs whereErrors')
 
 export const CONNECTOR_COMMANDS: readonly Command[] = [
   command('connectors list', 'GET /connectors', 'List connectors with their state, lag and rate', {
@@ -27,7 +27,7 @@ export const CONNECTOR_COMMANDS: readonly Command[] = [
       'BEHIND lag.seconds seconds',
       'RATE rate number',
       'CARRIED written number',
-      'DEAD_LETTERS deadLetters number',
+      'DEAD_LETTERS waitingDeadLetters number',
       'LOST lost number',
       'LAST_ERROR lastError.message',
     ),

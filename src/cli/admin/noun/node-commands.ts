@@ -29,12 +29,18 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       'PAYLOAD last.payload',
     ),
   }),
-  command('topics show', 'GET /topics/{topic}', 'Show the storage and message count of a topic', {
+  command('topics show', 'GET /topics/{topic}', 'Show the storage and message count of a topic, or the size of a filter', {
     operands: [TOPIC],
     columns: [
       ...TOPIC_COLUMNS,
       ...columns('MESSAGES stored.messages number', 'SIZE stored.bytes bytes', 'MORE stored.isMore flag', 'GROUP group number'),
     ],
+  }),
+  command('topics sizes', 'GET /topic-sizes', "Show how much is stored, and the largest topics: topics sizes 'camera/#'", {
+    shows: 'sizes',
+    operands: [{ ...operand('FILTER', 'query.filter', 'Topic filter (default all topics)'), isOptional: true }],
+    options: [option('limit NUMBER', 'query.limit', 'Maximum number of rows (default 20, at most 100)', 'number')],
+    columns: columns('TOPIC topic', 'MESSAGES messages number', 'SIZE bytes bytes', 'ESTIMATED isEstimate flag'),
   }),
   command('topics explain', 'GET /topics/{topic}/explain', 'Show the settings and limits of a topic, and where each comes from', {
     operands: [TOPIC],
@@ -163,6 +169,7 @@ export const NODE_COMMANDS: readonly Command[] = [
       'DRAINED drained',
       'COMMIT commit',
       'BUILD build',
+      'VOTES votes number',
     ),
   }),
   command('nodes drain', 'PUT /nodes/{id}/drain', "Start moving a node's replicas and leaderships to other nodes", { operands: [NODE_ID] }),
@@ -289,9 +296,14 @@ export const NODE_COMMANDS: readonly Command[] = [
       option('skip-unavailable', 'query.skipUnavailable', 'Leave out the logs that have no leader, and name them'),
     ],
   }),
-  command('support-bundle', 'GET /nodes', 'Print versions, alarms, statistics and masked settings as JSON: support-bundle > bundle.json', {
-    shows: 'bundle',
-  }),
+  command(
+    'support-bundle',
+    'GET /nodes',
+    'Print versions, alarms, masked settings and the workload as JSON: support-bundle > bundle.json',
+    {
+      shows: 'bundle',
+    },
+  ),
   command('log-level show', 'GET /log-level', 'Show the log level', { options: [OTHER_NODE] }),
   command('log-level set', 'PUT /log-level', 'Change the log level until the next reload or start', {
     item: itemForm(),

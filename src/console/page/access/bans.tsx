@@ -20,10 +20,6 @@ const KINDS = [
   ['address', 'Address or network'],
 ] as const
 
-/** The form of a datetime-local field. */
-const localTime = (time: string): string =>
-  new Date(Date.parse(time) - new Date(time).getTimezoneOffset() * 60_000).toISOString().slice(0, 16)
-
 export const BanFields = ({ ban }: { readonly ban?: Ban }) => (
   <>
     <Field name="reason" label="Reason" value={ban?.reason ?? ''} />
@@ -31,7 +27,7 @@ export const BanFields = ({ ban }: { readonly ban?: Ban }) => (
       name="until"
       label="Until"
       type="datetime-local"
-      value={ban?.until === undefined ? '' : localTime(ban.until)}
+      value={ban?.until === undefined ? '' : ban.until}
       note="Leave empty for a permanent ban"
     />
   </>

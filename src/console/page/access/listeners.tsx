@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Shows who can log in on each listener, and which rule decides a user's request.
 import { useState } from 'preact/hooks'
+import { queryOf, withParameter } from '../../api/admin-api.ts'
 import type { AccessVerdict, ListenerAccess, ListResponse } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { Field, SelectField, textIn } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { type Column, Table } from '../../component/table.tsx'
+import { QOS } from '../message/topic.tsx'
 import type { PageProps } from '../page.ts'
 
 const ACTIONS = [
@@ -30,11 +32,13 @@ const VERDICT_COLUMNS: readonly Column<AccessVerdict>[] = [
 
 export function Listeners({ api }: PageProps) {
   const listeners = usePolled('access', 10_000, () => api.get<ListResponse<ListenerAccess>>('/access'))
-  const [query, setQuery] = useState<string>()
+  const [{ query, run }, setQuestion] = useState({ query: '', run: 0 })
   const submit = (event: SubmitEvent): void => {
     event.preventDefault()
     const fields = new FormData(event.currentTarget as HTMLFormElement)
-    setQuery(String(new URLSearchParams(['user', 'action', 'name', 'clientId'].map((name) => [name, textIn(fields, name) ?? '']))))
+    const user = String(new URLSearchParams({ user: textIn(fields, 'user') ?? '' }))
+    const others = Object.fromEntries(['action', 'name', 'clientId', 'address', 'qos'].map((name) => [name, textIn(fields, name)]))
+    setQuestion({ query: withParameter(queryOf(others), user), run: run + 1 })
   }
   return (
     <>
@@ -51,19 +55,21 @@ export function Listeners({ api }: PageProps) {
       <form class="panel question" onSubmit={submit}>
         <Field name="user" label="User" placeholder="anonymous" />
         <Field name="clientId" label="Client id" />
+        <Field name="address" label="Client address" value="127.0.0.1" isRequired />
         <SelectField name="action" label="Action" options={ACTIONS} />
         <Field name="name" label="Topic, queue or exchange" placeholder="plant/line1" isRequired />
-        <button type="submit" class="primary">
+        <SelectField name="qos" label="MQTT QoS" value="1" options={QOS} />
+        <button type="submit" class="main">
           Check
         </button>
       </form>
-      {query !== undefined && <Verdicts key={query} api={api} query={query} />}
+      {query !== '' && <Verdicts key={run} api={api} query={query} />}
     </>
   )
 }
 
 function Verdicts({ api, query }: Pick<PageProps, 'api'> & { readonly query: string }) {
-  const verdicts = usePolled(query, 10_000, () => api.get<ListResponse<AccessVerdict>>(`/access/check?${query}`))
+  const verdicts = usePolled(query, 10_000, () => api.get<ListResponse<AccessVerdict>>(`/access/check${query}`))
   return (
     <>
       <Failure of={verdicts.failure} />

@@ -8,18 +8,20 @@ import { SelectField, textIn } from '../../component/dialog-form.tsx'
 import { PROTOCOLS } from '../../component/protocol.ts'
 import { Title } from '../../component/title.tsx'
 import type { PageProps } from '../page.ts'
-import { linkTo } from '../route.ts'
+import { useSubmission } from '../route.ts'
 import { Findings } from './findings.tsx'
 
-export function DiagnosisPage({ api, route: { query } }: PageProps) {
+export function DiagnosisPage({ api, route }: PageProps) {
+  const { query } = route
+  const { run, submit } = useSubmission(route)
   const clientId = query.get('client') ?? ''
   const topic = query.get('topic') ?? ''
   const protocol = query.get('protocol') ?? undefined
   return (
     <>
       <Title text="Why no messages?" note="Diagnose why a client receives no messages on a topic or queue" />
-      <DiagnosisForm key={`form ${query}`} api={api} clientId={clientId} topic={topic} protocol={protocol} />
-      {clientId !== '' && topic !== '' && <Findings key={String(query)} api={api} clientId={clientId} topic={topic} protocol={protocol} />}
+      <DiagnosisForm key={`form ${query}`} api={api} clientId={clientId} topic={topic} protocol={protocol} onSubmit={submit} />
+      {clientId !== '' && topic !== '' && <Findings key={run} api={api} clientId={clientId} topic={topic} protocol={protocol} />}
     </>
   )
 }
@@ -29,11 +31,12 @@ interface DiagnosisFormProps {
   readonly clientId: string
   readonly topic: string
   readonly protocol: string | undefined
+  readonly onSubmit: (input: URLSearchParams) => void
 }
 
 const SUGGESTIONS_MAX = 20
 
-function DiagnosisForm({ api, clientId, topic, protocol }: DiagnosisFormProps) {
+function DiagnosisForm({ api, clientId, topic, protocol, onSubmit }: DiagnosisFormProps) {
   const [suggestions, setSuggestions] = useState<readonly string[]>([])
   const suggest = async (text: string): Promise<void> => {
     const page = await api.get<PageResponse<Connection>>(`/connections${queryOf({ clientId: text, limit: SUGGESTIONS_MAX })}`)
@@ -45,7 +48,7 @@ function DiagnosisForm({ api, clientId, topic, protocol }: DiagnosisFormProps) {
     // The client id is not trimmed: trailing whitespace may be the cause.
     const params = { client: String(fields.get('client')), topic: textIn(fields, 'topic') ?? '' }
     const chosen = textIn(fields, 'protocol')
-    location.hash = linkTo(['diagnosis'], new URLSearchParams({ ...params, ...(chosen && { protocol: chosen }) }))
+    onSubmit(new URLSearchParams({ ...params, ...(chosen && { protocol: chosen }) }))
   }
   return (
     <form class="panel question" onSubmit={submit}>

@@ -123,10 +123,10 @@ function FindingRow({ finding: { kind, text, advice, since } }: { readonly findi
 
 /** The delivery diagnosis form, with the client id fixed. */
 export function ClientQuestion({ api, clientId, protocol }: Omit<FindingsProps, 'topic'>) {
-  const [topic, setTopic] = useState('')
+  const [{ topic, run }, setQuestion] = useState({ topic: '', run: 0 })
   const submit = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
     event.preventDefault()
-    setTopic(String(new FormData(event.currentTarget).get('topic')).trim())
+    setQuestion({ topic: String(new FormData(event.currentTarget).get('topic')).trim(), run: run + 1 })
   }
   return (
     <>
@@ -146,7 +146,7 @@ export function ClientQuestion({ api, clientId, protocol }: Omit<FindingsProps, 
           Diagnose
         </button>
       </form>
-      {topic !== '' && <Findings key={topic} api={api} clientId={clientId} topic={topic} protocol={protocol} />}
+      {topic !== '' && <Findings key={run} api={api} clientId={clientId} topic={topic} protocol={protocol} />}
     </>
   )
 }

@@ -60,7 +60,7 @@ export function ClusterPage(props: PageProps) {
 }
 
 function Groups({ api, role }: PageProps) {
-  const { value: cluster, failure, refresh } = useCluster(api)
+  const { value: cluster, failure, isStale, refresh } = useCluster(api)
   const actions = useActionRunner(refresh)
   if (cluster === undefined) return failure === undefined ? <p class="empty">Loading …</p> : <Failure of={failure} />
   const warnings = warningsOf(cluster)
@@ -70,7 +70,7 @@ function Groups({ api, role }: PageProps) {
       <Outcome of={actions} />
       <Failure of={failure} />
       {warnings.length === 0 ? (
-        <p class="notice good">All {cluster.groups.length} groups have a leader, and every replica is up to date.</p>
+        !isStale && <p class="notice good">All {cluster.groups.length} groups have a leader, and every replica is up to date.</p>
       ) : (
         <ul class="concerns" aria-label="Warnings">
           {warnings.map((warning) => (
@@ -81,6 +81,8 @@ function Groups({ api, role }: PageProps) {
         </ul>
       )}
       <NodeCards
+        api={api}
+        isStale={isStale}
         nodes={cluster.members}
         actionsOf={(node) => mayChange && hasStorage(node) && <NodeActions api={api} node={node} actions={actions} />}
       />

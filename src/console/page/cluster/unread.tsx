@@ -10,12 +10,12 @@ import { type Column, Table } from '../../component/table.tsx'
 
 const SHOWN_MAX = 20
 const COLUMNS: readonly Column<UnreadReader>[] = [
-  { title: 'Unread messages of', kind: 'name', render: ({ name, tenant }) => (tenant === undefined ? name : `${name} (${tenant})`) },
+  { title: 'Unread messages of', kind: 'text', render: ({ name, tenant }) => (tenant === undefined ? name : `${name} (${tenant})`) },
   { title: 'Type', isWide: true, render: ({ kind }) => kind },
-  { title: 'Filters', kind: 'name', isWide: true, render: ({ filters }) => filters.join(', ') },
+  { title: 'Filters', kind: 'text', isWide: true, render: ({ filters }) => filters.join(', ') },
   { title: 'Size', kind: 'number', render: ({ bytes }) => formatBytes(bytes) },
   { title: 'Publishers', render: ({ isRefusing }) => (isRefusing ? <span class="bad">refused</span> : 'accepted') },
-  { title: 'Release with', kind: 'name', render: ({ command }) => <code>{command}</code> },
+  { title: 'Release with', kind: 'text', render: ({ command }) => <code>{command}</code> },
 ]
 
 export function UnreadReaders({ api }: { readonly api: AdminApi }) {

@@ -30,7 +30,7 @@ export function ConnectorsPage({ api, role }: PageProps) {
     { title: 'Lag', kind: 'number', render: lagText },
     { title: 'Rate /s', kind: 'number', isWide: true, render: ({ rate }) => (rate === undefined ? '' : formatCount(rate)) },
     { title: 'Sent', kind: 'number', isWide: true, render: ({ written }) => formatCount(written) },
-    { title: 'Dead letters', kind: 'number', isWide: true, render: deadLettersText },
+    { title: 'Dead letters', kind: 'number', render: deadLettersText },
     {
       title: '',
       render: (connector) => (
@@ -132,9 +132,10 @@ function lagText({ name, type, lag }: Connector) {
   return type === MIRROR_TYPE ? <a href={linkTo(['connectors', name])}>{formatCount(lag.records)}</a> : formatCount(lag.records)
 }
 
-const deadLettersText = ({ name, deadLetters, lost, whereErrors = 0 }: Connector) => (
+const deadLettersText = ({ name, deadLetters, waitingDeadLetters: waiting, lost, whereErrors = 0 }: Connector) => (
   <>
-    {deadLetters > 0 ? <a href={linkTo(['connectors', name])}>{formatCount(deadLetters)}</a> : 0}
+    {waiting === 0 ? 0 : <a href={linkTo(['connectors', name])}>{waiting === undefined ? 'unknown' : formatCount(waiting)}</a>}
+    {deadLetters > (waiting ?? 0) && <div class="muted">{formatCount(deadLetters)} so far</div>}
     {lost > 0 && <div class="bad">{formatCount(lost)} lost</div>}
     {whereErrors > 0 && <div class="bad">{formatCount(whereErrors)} condition errors</div>}
   </>

@@ -11,11 +11,12 @@ import { PayloadLine } from '../../component/payload.tsx'
 import { PROTOCOLS, protocolLabel } from '../../component/protocol.ts'
 import { Title } from '../../component/title.tsx'
 import { hasRole, type PageProps } from '../page.ts'
-import { linkTo } from '../route.ts'
+import { useSubmission } from '../route.ts'
 import { Stream } from './stream.tsx'
 
-export function TracePage({ api, role, route: { query } }: PageProps) {
-  const [isPaused, setPaused] = useState(false)
+export function TracePage({ api, role, route }: PageProps) {
+  const { query } = route
+  const { run, submit } = useSubmission(route)
   const filter = {
     clientId: query.get('clientId') ?? undefined,
     address: query.get('address') ?? undefined,
@@ -23,8 +24,6 @@ export function TracePage({ api, role, route: { query } }: PageProps) {
     protocol: query.get('protocol') ?? undefined,
   }
   const hasFilter = Object.values(filter).some((value) => value !== undefined)
-  const isAllowed = hasRole(role, 'operator')
-  const packets = useEventStream<TracedPacket>(api, hasFilter && isAllowed ? `/trace${queryOf(filter)}` : undefined, false)
   const start = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
     event.preventDefault()
     const fields = new FormData(event.currentTarget)
@@ -32,9 +31,9 @@ export function TracePage({ api, role, route: { query } }: PageProps) {
       const text = textIn(fields, name)
       return text === undefined ? [] : [[name, text]]
     })
-    location.hash = linkTo(['trace'], new URLSearchParams(given))
+    submit(new URLSearchParams(given))
   }
-  if (!isAllowed) return <p class="empty">Tracing requires the operator role.</p>
+  if (!hasRole(role, 'operator')) return <p class="empty">Tracing requires the operator role.</p>
   return (
     <>
       <Title text="Trace" note="Shows live packets for 5 minutes. Credentials and will messages are omitted" />
@@ -47,16 +46,21 @@ export function TracePage({ api, role, route: { query } }: PageProps) {
           Trace
         </button>
       </form>
-      {hasFilter && (
-        <Stream
-          stream={packets}
-          isPaused={isPaused}
-          onPause={() => setPaused(!isPaused)}
-          empty="No packets yet. A connected client appears with its next packet."
-          show={(packet) => <Packet packet={packet} />}
-        />
-      )}
+      {hasFilter && <Packets key={`packets ${run}`} api={api} path={`/trace${queryOf(filter)}`} />}
     </>
+  )
+}
+
+function Packets({ api, path }: Pick<PageProps, 'api'> & { readonly path: string }) {
+  const [isPaused, setPaused] = useState(false)
+  return (
+    <Stream
+      stream={useEventStream<TracedPacket>(api, path, false)}
+      isPaused={isPaused}
+      onPause={() => setPaused(!isPaused)}
+      empty="No packets yet. A connected client appears with its next packet."
+      show={(packet) => <Packet packet={packet} />}
+    />
   )
 }
 

@@ -11,7 +11,7 @@ import { Outcome, Title } from '../../component/title.tsx'
 import { useActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
-import { TopicLink } from './topics.tsx'
+import { TopicLink } from './topic-link.tsx'
 
 const PATH = ['delayed']
 const COLUMNS: readonly Column<DelayedMessage>[] = [
@@ -30,7 +30,8 @@ export function DelayedPage({ api, role, route: { query } }: PageProps) {
     render: ({ id, topic }) => (
       <ConfirmedButton
         text="Cancel"
-        question={`Cancel the message to ${topic}?`}
+        choices={['Keep', 'Delete message']}
+        question={`Delete the delayed message to ${topic}?`}
         explanation="It will not be published."
         api={api}
         actions={actions}

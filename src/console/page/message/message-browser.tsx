@@ -10,6 +10,7 @@ import { topicPayload } from '../../api/whole-payload.ts'
 import { Failure } from '../../component/failure.tsx'
 import { formatCount, formatTime } from '../../component/format.ts'
 import { PAYLOAD_ENCODINGS, PayloadBlock, PayloadLine } from '../../component/payload.tsx'
+import { TimeInput } from '../../component/time-input.tsx'
 import { linkTo, type PageRoute, replaceRoute } from '../route.ts'
 import { PayloadDownload } from './downloads.tsx'
 import { KafkaFields } from './kafka-fields.tsx'
@@ -35,11 +36,15 @@ export function MessageBrowser({ api, topic, route: { path: here, query } }: Bro
   const messages = isLive ? (page.value?.data.toReversed() ?? []) : (page.value?.data ?? [])
   const change = (values: Readonly<Record<string, string>>): void =>
     replaceRoute(linkTo(here, new URLSearchParams({ ...Object.fromEntries(query), ...values })))
+  const startAt = (from: string): void => {
+    setCursors([])
+    change({ from })
+  }
 
   return (
     <>
       <div class="line">
-        <StartSelector start={start} onChosen={(from) => change({ from })} />
+        <StartSelector start={start} onChosen={startAt} />
         <select aria-label="Payloads" value={form} onChange={({ currentTarget: { value } }) => change({ payload: value })}>
           {PAYLOAD_ENCODINGS.map(([value, text]) => (
             <option key={value} value={value}>
@@ -117,7 +122,7 @@ const STARTS = [
   ['time', 'From a time'],
 ] as const
 
-/** `start` is 'newest', 'earliest', an offset or an RFC 3339 time. */
+/** `start` is 'newest', 'earliest', an offset, or a time in any form that the API reads, such as 'now-1h'. */
 function StartSelector({ start, onChosen }: { readonly start: string; readonly onChosen: (start: string) => void }) {
   const kindNow = start === 'newest' || start === 'earliest' ? start : /^\d+$/.test(start) ? 'offset' : 'time'
   const [kind, setKind] = useState<string>(kindNow)
@@ -129,7 +134,7 @@ function StartSelector({ start, onChosen }: { readonly start: string; readonly o
   const go = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
     event.preventDefault()
     const value = String(new FormData(event.currentTarget).get('value'))
-    if (value !== '') onChosen(kind === 'time' ? new Date(value).toISOString() : value)
+    if (value !== '') onChosen(value)
   }
   return (
     <>
@@ -145,26 +150,14 @@ function StartSelector({ start, onChosen }: { readonly start: string; readonly o
           {kind === 'offset' ? (
             <input name="value" type="number" min="0" aria-label="Offset" defaultValue={kindNow === kind ? start : ''} required />
           ) : (
-            <input
-              name="value"
-              type="datetime-local"
-              step="1"
-              aria-label="Time"
-              defaultValue={kindNow === kind ? localTime(start) : ''}
-              required
-            />
+            <TimeInput key={start} name="value" label="Time" value={start} isRequired />
           )}
           <button type="submit">Go</button>
+          {start.startsWith('now') && <span class="muted">Showing from {start}</span>}
         </form>
       )}
     </>
   )
-}
-
-/** Formats a time for a datetime-local input, which has no time zone. */
-function localTime(time: string): string {
-  const date = new Date(time)
-  return new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 19)
 }
 
 interface MessageRowProps {

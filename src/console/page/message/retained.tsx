@@ -12,12 +12,12 @@ import type { Column } from '../../component/table.tsx'
 import { Outcome, Title } from '../../component/title.tsx'
 import { useActionRunner } from '../../component/use-action-runner.ts'
 import { hasRole, type PageProps } from '../page.ts'
-import { filterOf, TopicLink } from './topics.tsx'
+import { filterOf, TopicLink } from './topic-link.tsx'
 
 const PATH = ['retained']
 const COLUMNS: readonly Column<RetainedMessage>[] = [
   { title: 'Topic', kind: 'name', render: ({ topic }) => <TopicLink topic={topic} /> },
-  { title: 'Payload', kind: 'name', render: (message) => <PayloadLine of={message} /> },
+  { title: 'Payload', kind: 'text', render: (message) => <PayloadLine of={message} /> },
   { title: 'Size', kind: 'number', isWide: true, render: ({ payloadBytes }) => formatBytes(payloadBytes) },
   { title: 'Age', isWide: true, render: ({ storedAt }) => formatSince(storedAt) },
 ]

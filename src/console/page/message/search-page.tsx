@@ -2,7 +2,7 @@
 // The Search page: finds stored messages by topic, time range and condition, and charts their count or a payload value.
 
 import type { TargetedSubmitEvent } from 'preact'
-import { useMemo, useState } from 'preact/hooks'
+import { useMemo } from 'preact/hooks'
 import type { AdminApi } from '../../api/admin-api.ts'
 import type { MessagePage, SeriesPart } from '../../api/types.ts'
 import { linesOf, type SearchState, useSearch } from '../../api/use-search.ts'
@@ -12,7 +12,7 @@ import { formatCount, formatDuration } from '../../component/format.ts'
 import { PayloadTypeField } from '../../component/payload-type-field.tsx'
 import { Title } from '../../component/title.tsx'
 import type { PageProps } from '../page.ts'
-import { linkTo } from '../route.ts'
+import { useSubmission } from '../route.ts'
 import { MessageList } from './message-browser.tsx'
 import { LINES_MAX, SeriesChart } from './series-chart.tsx'
 
@@ -49,17 +49,15 @@ interface ResultProps {
   readonly criteria: ReturnType<typeof criteriaIn>
 }
 
-export function SearchPage({ api, route: { path, query } }: PageProps) {
-  /** Forces a rerun when the same criteria are resubmitted, because "now" has moved. */
-  const [repeats, setRepeats] = useState(0)
+export function SearchPage({ api, route }: PageProps) {
+  const { query } = route
+  const { run, submit } = useSubmission(route)
   const criteria = criteriaIn(query)
   const { messages, chart } = criteria
   const send = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
     event.preventDefault()
     const given = [...new FormData(event.currentTarget)].map(([name, value]) => [name, String(value)]).filter(([, value]) => value !== '')
-    const params = new URLSearchParams(given)
-    if (String(params) === String(query)) setRepeats(repeats + 1)
-    else location.hash = linkTo(path, params)
+    submit(new URLSearchParams(given))
   }
   return (
     <>
@@ -67,8 +65,8 @@ export function SearchPage({ api, route: { path, query } }: PageProps) {
       <form key={String(query)} class="panel fields" onSubmit={send}>
         <div class="question">
           <Field name="topic" label="Topic or filter" value={messages.topic} placeholder="plant/#" isRequired />
-          <Field name="from" label="From" value={messages.from} placeholder="now-1h, 2026-01-31" />
-          <Field name="to" label="To" value={messages.to} placeholder="now, 2026-01-31T09:30:00Z" />
+          <Field name="from" label="From (UTC)" value={messages.from} placeholder="now-1h, 2026-01-31" />
+          <Field name="to" label="To (UTC)" value={messages.to} placeholder="now, 2026-01-31T09:30:00Z" />
           <Field name="decode" label="Decode with schema" value={messages.decode} placeholder="reading:3, auto, cbor or sparkplug" />
         </div>
         <Field name="where" label="Condition" value={messages.where} placeholder='payload.temp > 30 && topic.endsWith("/oven")' />
@@ -82,8 +80,8 @@ export function SearchPage({ api, route: { path, query } }: PageProps) {
           </button>
         </div>
       </form>
-      {messages.topic !== '' && <Chart key={`chart ${repeats} ${query}`} api={api} criteria={criteria} />}
-      {messages.topic !== '' && <Results key={`found ${repeats} ${query}`} api={api} criteria={criteria} />}
+      {messages.topic !== '' && <Chart key={`chart ${run}`} api={api} criteria={criteria} />}
+      {messages.topic !== '' && <Results key={`found ${run}`} api={api} criteria={criteria} />}
     </>
   )
 }

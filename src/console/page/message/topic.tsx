@@ -15,6 +15,7 @@ import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { MessagesDownload } from './downloads.tsx'
 import { MessageBrowser } from './message-browser.tsx'
+import { totalText, useTopicSizes } from './stored-sizes.tsx'
 import { KafkaTestMessage } from './test-message.tsx'
 import { EXPLANATION_TAB, TopicExplanationTables } from './topic-explanation.tsx'
 
@@ -22,7 +23,10 @@ const TABS = [['messages', 'Messages'], EXPLANATION_TAB] as const
 
 export function TopicPage({ api, role, route, name: topic }: PageProps & { readonly name: string }) {
   const name = segmentOf(topic)
-  const measured = usePolled(`topic ${name}`, 5000, async () => (await api.find<ListResponse<MeasuredTopic>>(`/topics/${name}`)) ?? null)
+  const isFilter = /[+#]/.test(topic)
+  const measured = usePolled(`topic ${name}`, 5000, async () =>
+    isFilter ? undefined : ((await api.find<ListResponse<MeasuredTopic>>(`/topics/${name}`)) ?? null),
+  )
   // Kafka consumers read only the partitions, which an MQTT message of the same topic does not enter. A view has none of its own.
   const kafka = usePolled(`kafka topic ${name}`, 5000, async () => {
     const found = await api.find<KafkaTopic>(`/kafka/topics/${name}`)
@@ -39,7 +43,11 @@ export function TopicPage({ api, role, route, name: topic }: PageProps & { reado
       </p>
       <div class="title">
         <h1>{topic}</h1>
-        <span class="muted">{stored.length > 0 ? sizeText(stored) : measured.value === null && 'Nothing is stored'}</span>
+        {isFilter ? (
+          <FilterSize api={api} filter={topic} />
+        ) : (
+          <span class="muted">{stored.length > 0 ? sizeText(stored) : measured.value === null && 'Nothing is stored'}</span>
+        )}
         <div class="actions">
           <a class="button" href={linkTo(['subscriptions'], new URLSearchParams({ text: topic }))}>
             Subscribers
@@ -87,6 +95,11 @@ export function TopicPage({ api, role, route, name: topic }: PageProps & { reado
       )}
     </>
   )
+}
+
+function FilterSize({ api, filter }: Pick<PageProps, 'api'> & { readonly filter: string }) {
+  const { value } = useTopicSizes(api, filter)
+  return <a href={linkTo(['topics'], new URLSearchParams({ show: 'sizes', text: filter }))}>{value ? totalText(value) : 'Stored size'}</a>
 }
 
 /** The totals over all logs and partitions that hold the topic. */

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Topics page, with tabs for the topic tree, busiest topics and topic settings.
+// The Topics page, with tabs for the topic tree, busiest topics, stored sizes and topic settings.
 import { useState } from 'preact/hooks'
 import { queryOf } from '../../api/admin-api.ts'
 import type { ListResponse, TopicMetrics } from '../../api/types.ts'
@@ -11,12 +11,15 @@ import { type Column, Table } from '../../component/table.tsx'
 import { Tabs, Title, tabIn } from '../../component/title.tsx'
 import type { PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
+import { StoredSizes } from './stored-sizes.tsx'
+import { TopicLink } from './topic-link.tsx'
 import { TopicSettingsList } from './topic-settings.tsx'
 import { TopicTree } from './topic-tree.tsx'
 
 const TABS = [
   ['tree', 'Tree'],
   ['busiest', 'Busiest now'],
+  ['sizes', 'Largest'],
   ['settings', 'Settings'],
 ] as const
 
@@ -37,20 +40,18 @@ export function TopicsPage(props: PageProps) {
         </DialogForm>
       </Title>
       <Tabs path={['topics']} params={query} tabs={TABS} />
-      {tab === 'busiest' ? <Busiest {...props} /> : tab === 'settings' ? <TopicSettingsList {...props} /> : <TopicTree {...props} />}
+      {tab === 'busiest' ? (
+        <Busiest {...props} />
+      ) : tab === 'sizes' ? (
+        <StoredSizes {...props} />
+      ) : tab === 'settings' ? (
+        <TopicSettingsList {...props} />
+      ) : (
+        <TopicTree {...props} />
+      )}
     </>
   )
 }
-
-export const TopicLink = ({ topic }: { readonly topic: string }) => (
-  <a href={linkTo(['topics', topic])} title={topic}>
-    <code>{topic}</code>
-  </a>
-)
-
-/** Turns search text into a topic filter. Text without wildcards also matches its subtopics. */
-export const filterOf = (text: string | undefined): string | undefined =>
-  text === undefined || /[+#]/.test(text) ? text : `${text.replace(/\/$/, '')}/#`
 
 const TRAFFIC_COLUMNS: readonly Column<TopicMetrics>[] = [
   { title: 'Topic', kind: 'name', render: ({ topic }) => <TopicLink topic={topic} /> },

@@ -1,17 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// The largest backlogs of all protocols, each with a link to its queue, group, session or connector.
-import type { AdminApi } from '../../api/admin-api.ts'
-import type { Backlog, Connector, ListResponse, PageResponse, SessionBacklog } from '../../api/types.ts'
+// The largest backlogs of all protocols, each with a link to its queue, group, session, connector or site.
+import { type AdminApi, queryOf } from '../../api/admin-api.ts'
+import type { Backlog, Backlogs } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { Failure } from '../../component/failure.tsx'
-import { formatCappedCount, formatCount, formatLag, formatSince } from '../../component/format.ts'
+import { formatLag, formatSince } from '../../component/format.ts'
 import { type Column, Table } from '../../component/table.tsx'
 import { resourceLink } from '../amqp/vhost.tsx'
 import { linkTo } from '../route.ts'
 
-const ROWS_MAX = 8
-/** Sessions are counted in the logs on request, so few are counted, and rarely. */
-const SESSIONS = { limit: 500, intervalMs: 30_000 } as const
 const STALE_MS = 120_000
 
 const KINDS: Readonly<Record<Backlog['kind'], readonly [label: string, section: string]>> = {
@@ -19,13 +16,15 @@ const KINDS: Readonly<Record<Backlog['kind'], readonly [label: string, section: 
   'kafka-group': ['Kafka group', 'kafka-groups'],
   'rocketmq-group': ['RocketMQ group', 'rocketmq-groups'],
   'shared-subscription': ['MQTT shared', 'shared-groups'],
+  session: ['MQTT session', 'clients'],
+  connector: ['Connector', 'connectors'],
+  site: ['Site', 'sites'],
 }
 
 interface Row {
   readonly name: string
   readonly link: string
   readonly type: string
-  readonly messages: number
   readonly count: string
 }
 
@@ -48,49 +47,40 @@ function rowOfBacklog({ kind, name, vhost, messages, isEstimate, measuredAt }: B
   const age = Date.now() - Date.parse(measuredAt) > STALE_MS ? ` (${formatSince(measuredAt)} ago)` : ''
   return {
     name: vhost === undefined || vhost === '/' ? name : `${name} (${vhost})`,
-    link: vhost === undefined ? linkTo([section, name]) : resourceLink('queues', { vhost, name }),
+    link: vhost === undefined ? linkOf(kind, section, name) : resourceLink('queues', { vhost, name }),
     type,
-    messages,
     count: formatLag({ lag: messages, isLagEstimated: isEstimate }) + age,
   }
 }
 
-function rowsOfSession({ clientId: name, waiting }: SessionBacklog): readonly Row[] {
-  const messages = waiting?.estimate ?? waiting?.messages ?? 0
-  return waiting && messages > 0
-    ? [{ name, link: linkTo(['clients', name]), type: 'MQTT session', messages, count: formatCappedCount(waiting) }]
-    : []
+/** Connectors and sites show their backlogs in their lists. */
+function linkOf(kind: Backlog['kind'], section: string, name: string): string {
+  if (kind === 'site') return linkTo([section], new URLSearchParams({ text: name }))
+  return linkTo(kind === 'connector' ? [section] : [section, name])
 }
 
-/** A connector's lag also counts the other topics of its logs. */
-const rowsOfConnector = ({ name, lag: { records } = { records: 0, seconds: 0 } }: Connector): readonly Row[] =>
-  records > 0 ? [{ name, link: linkTo(['connectors']), type: 'Connector', messages: records, count: `up to ${formatCount(records)}` }] : []
+export const BACKLOG_KINDS = Object.entries(KINDS).map(([kind, [label]]) => [kind, label] as const)
 
-export function LargestBacklogs({ api }: { readonly api: AdminApi }) {
-  const backlogs = usePolled('backlogs', 5000, () => api.find<ListResponse<Backlog>>(`/backlogs?limit=${ROWS_MAX}`))
-  const sessions = usePolled('sessions', SESSIONS.intervalMs, () =>
-    api.find<PageResponse<SessionBacklog>>(`/session-backlogs?limit=${SESSIONS.limit}`),
-  )
-  const connectors = usePolled('connectors', 5000, () => api.find<ListResponse<Connector>>('/connectors'))
-  const rows = [
-    ...(backlogs.value?.data.map(rowOfBacklog) ?? []),
-    ...(sessions.value?.data.flatMap(rowsOfSession) ?? []),
-    ...(connectors.value?.data.flatMap(rowsOfConnector) ?? []),
-  ]
-    .sort((a, b) => b.messages - a.messages)
-    .slice(0, ROWS_MAX)
-  const missing = [...new Set([backlogs, connectors].flatMap(({ value }) => value?.meta?.missingNodes ?? []))]
+interface LargestBacklogsProps {
+  readonly api: AdminApi
+  readonly limit?: number
+  readonly kind?: string | undefined
+  /** Shown if there is no backlog. */
+  readonly empty?: string
+}
+
+export function LargestBacklogs({ api, limit = 8, kind, empty }: LargestBacklogsProps) {
+  const path = `/backlogs${queryOf({ limit, kind })}`
+  const { value, failure } = usePolled(path, 5000, () => api.find<Backlogs>(path))
+  const rows = value?.data.map(rowOfBacklog) ?? []
+  const { missingNodes = [], incomplete = [] } = value?.meta ?? {}
   return (
     <>
-      <Failure of={backlogs.failure ?? sessions.failure ?? connectors.failure} />
+      <Failure of={failure} />
       {rows.length > 0 && <Table label="Largest backlogs" entries={rows} keyOf={({ link, name }) => `${link} ${name}`} columns={COLUMNS} />}
-      {missing.length > 0 && <p class="muted small">Backlogs on node {missing.join(', ')} are unknown.</p>}
-      {sessions.value?.meta.next !== undefined && (
-        <p class="muted small">
-          Backlogs are counted for only the first {formatCount(sessions.value.data.length)} <a href={linkTo(['sessions'])}>MQTT sessions</a>
-          .
-        </p>
-      )}
+      {value?.data.length === 0 && empty !== undefined && <p class="empty">{empty}</p>}
+      {missingNodes.length > 0 && <p class="muted small">Backlogs on node {missingNodes.join(', ')} are unknown.</p>}
+      {incomplete.length > 0 && <p class="muted small">Not all counted yet: {incomplete.map((one) => KINDS[one][0]).join(', ')}.</p>}
     </>
   )
 }

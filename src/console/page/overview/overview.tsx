@@ -36,7 +36,7 @@ export function OverviewPage({ api, route, traffic }: OverviewProps) {
     <>
       <div class="title">
         <h1>Overview</h1>
-        {node.failure ? (
+        {node.failure || node.isStale ? (
           <span class="pill bad">Unreachable</span>
         ) : (
           nodes.value && alarms.value && <Health nodes={members} alarms={alarms.value} />
@@ -55,7 +55,7 @@ export function OverviewPage({ api, route, traffic }: OverviewProps) {
       {traffic.value && <ProtocolTable {...traffic.value} />}
       {traffic.value && <LargestBacklogs api={api} />}
       {traffic.value && <HistoryCharts api={api} route={route} charts={TRAFFIC_CHARTS} />}
-      {members.length > 0 && <NodeCards nodes={members} />}
+      {members.length > 0 && <NodeCards api={api} nodes={members} isStale={nodes.isStale} />}
       <div class="columns">
         {node.value && <NodeInfo node={node.value} isClustered={members.length > 1} />}
         {traffic.value && <Totals stats={traffic.value.stats} />}

@@ -41,7 +41,7 @@ export const QUERY_SERVICES = Object.freeze([
   'stripeSplits',
   'handovers',
   'latency',
-  'deliveryClues',
+  'deliveryFacts',
   'deferredPermissions',
   'topics',
   'connectors',

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The admin view of topics with stored messages. In-memory logs do not index their topics.
+import type { Measured } from '#base/async/measurement'
 import type { LogDescription, Position } from '../engine-client.ts'
 import type { LevelRange, TopicChild } from './topic-level.ts'
 
@@ -19,6 +20,23 @@ export interface TopicSize {
   readonly isMore: boolean
 }
 
+/** The size of one topic, or of several, in all logs. */
+export interface StoredSize {
+  readonly messages: number
+  /** Before compression. */
+  readonly bytes: number
+  /** A topic is partly corrupt, or too large to scan and extrapolated. */
+  readonly isEstimate: boolean
+}
+
+export const LARGEST_TOPICS_MAX = 100
+
+export interface TopicSizes extends StoredSize {
+  readonly topicCount: number
+  /** By bytes, largest first. */
+  readonly largest: readonly (StoredSize & { readonly topic: string })[]
+}
+
 export interface TopicPage {
   /** In order of first appearance in their logs. A filtered page may be short even if more follow. */
   readonly topics: readonly StoredTopic[]
@@ -33,6 +51,8 @@ export interface TopicDirectory {
   topicLevel(range: LevelRange): Promise<readonly TopicChild[]>
   /** Scans the topic's index in each log that holds it. A moved topic may be in several. */
   measureTopic(topic: string): Promise<readonly MeasuredTopic[]>
+  /** Adds up and ranks the topics that match; '' is every topic. Returns within seconds, and a later call continues an incomplete result. */
+  topicSizes(filter: string): Promise<Measured<TopicSizes>>
   /** Removes all stored messages of the topic. False when there are none. */
   deleteTopic(topic: string): Promise<boolean>
 }

@@ -119,6 +119,11 @@ export class TopicDictionary {
     return this.#rows.fromId(id, limit)
   }
 
+  /** Up to `limit` topics with names in [from, to), in the order of their UTF-8 bytes. The store must have all topics. */
+  async byName(from: string, to: string | undefined, limit: number): Promise<readonly TopicRow[]> {
+    return (await this.#rows.scan(from, to, limit)).map((row) => this.#cache.byName(row.name) ?? row)
+  }
+
   /** One level of the tree of the topics that `isListed` accepts. */
   level(range: LevelRange, isListed: (topic: TopicRow) => boolean): Promise<readonly TopicChild[]> {
     return scanLevel(this.#rows, range, (row) => isListed(this.#cache.byName(row.name) ?? row))

@@ -3,6 +3,7 @@
 import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { TopicSize } from '#contract/client/directory/topic-directory'
+import type { Position } from '#contract/client/engine-client'
 import type { StripeMachine, StripeStore } from '../stripe-machine.ts'
 import type { Topic } from './topic.ts'
 import { sharesOfTopic } from './topic-share.ts'
@@ -11,8 +12,12 @@ import { sharesOfTopic } from './topic-share.ts'
 const REFERENCES = { step: 1000, all: 200_000 } as const
 const RUNS = { step: 32, all: 1000 } as const
 
-/** Counts stored records. The result is a lower bound (`isMore`) when the scan reaches its limit or hits corruption. */
-export async function sizeOfTopic(machine: StripeMachine, { log }: StripeStore, topic: Topic): Promise<TopicSize> {
+/** Counts stored records. The result is a lower bound (`isMore`) when the scan reaches its limit or hits corruption, at `scannedTo`. */
+export async function sizeOfTopic(
+  machine: StripeMachine,
+  { log }: StripeStore,
+  topic: Topic,
+): Promise<TopicSize & { readonly scannedTo: Position }> {
   const { step, all } = machine.entries === undefined ? RUNS : REFERENCES
   const to = machine.tail.storedEnd
   const size = { messages: 0, bytes: 0 }
@@ -25,11 +30,11 @@ export async function sizeOfTopic(machine: StripeMachine, { log }: StripeStore, 
         size.bytes += bytes
       }
       const last = shares.at(-1)
-      if (last === undefined || shares.length < step) return { ...size, isMore: false }
+      if (last === undefined || shares.length < step) return { ...size, isMore: false, scannedTo: to }
       from = last.base + 1
     }
   } catch (error) {
     if (!isPlatformError(error, ERROR_CODES.dataDamaged)) throw error
   }
-  return { ...size, isMore: true }
+  return { ...size, isMore: true, scannedTo: from }
 }
