@@ -49,7 +49,7 @@ const noEffect = (message: string): Effect => ({ kind: 'no-effect', message })
 
 const ANONYMOUS_UNDECIDED: Effect = {
   kind: 'notice',
-  message: 'the first user does not lock out anonymous clients: they stay accepted until they are refused',
+  message: 'anonymous clients stay accepted beside the first user, unless the file has [[anonymous]] with allowed = false',
 }
 const NO_SIGNING_KEY: Effect = {
   kind: 'notice',

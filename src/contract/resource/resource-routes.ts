@@ -136,7 +136,7 @@ function routeOf(bound: BoundResource, name: OperationName, operation: Operation
     return (await binding.show?.(stored, request.caller)) ?? withoutSecrets(resource, item)
   }
   const read = { ...common, method: 'get', role: operation.role ?? 'viewer' } as const
-  if (name === 'show') return route({ ...read, reply: shown, failures: [ERROR_CODES.notFound] }, show)
+  if (name === 'show') return route({ ...read, reply: shown, failures: [ERROR_CODES.notFound, ...(operation.failures ?? [])] }, show)
   if (name === 'list') {
     const entry = operation.omit ? summarySchemaOf(resource, operation.omit) : shown
     const reply: z.ZodType = operation.isPaged ? pageOf(entry) : listOf(entry)

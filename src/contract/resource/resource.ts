@@ -20,6 +20,8 @@ export interface Operation {
   readonly risk?: Risk
   readonly audit?: AuditKind
   readonly tenancy?: ApiRoute['tenancy']
+  /** Of 'show', besides not-found. */
+  readonly failures?: ApiRoute['failures']
   /** The resource's `options` that the operation takes, in its query and in its body. */
   readonly query?: readonly string[]
   readonly body?: readonly string[]

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Declares tenants. Requests change their state through the suspend routes, and a resource file never deletes one.
 import * as z from 'zod'
+import { ERROR_CODES } from '#base/error-code'
 import { TENANT_NAME, TENANT_NAME_EXPECTED } from '#base/tenant-name'
 import { JSON_VALUE, TIME } from '../http/route.ts'
 import { resource } from './resource.ts'
@@ -41,7 +42,7 @@ export const TENANTS = resource({
   risk: 'both',
   operations: {
     list: { summary: 'List the tenants other than `default`', tenancy: 'aware', isPaged: true },
-    show: { summary: 'Show a tenant', tenancy: 'aware' },
+    show: { summary: 'Show a tenant', tenancy: 'aware', failures: [ERROR_CODES.conflict] },
     create: {
       summary: 'Create a tenant',
       omit: ['state'],
