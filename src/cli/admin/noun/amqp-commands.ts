@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands for AMQP messages, consumers and definitions files.
 
+import { EXCHANGES } from '#contract/resource/exchanges'
 import { POLICIES } from '#contract/resource/policies'
 import { type Command, columns, command, operand, option, riskyCommand, UPLOAD } from '../command.ts'
 import { resourceCommand } from '../resource-commands.ts'
@@ -63,6 +64,7 @@ export const AMQP_COMMANDS: readonly Command[] = [
       'UNACKED unacked number',
     ),
   }),
+  resourceCommand(EXCHANGES, 'create', { types: { type: 'text' } }),
   resourceCommand(POLICIES, 'put', { types: { pattern: 'pattern' } }),
   command('definitions export', 'GET /amqp/definitions', "Print the topology and policies in RabbitMQ's definitions format", {
     shows: 'json',

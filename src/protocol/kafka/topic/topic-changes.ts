@@ -65,7 +65,7 @@ interface GrowOptions extends ChangeOptions {
   readonly flawOf?: (added: number) => Refusal | undefined
 }
 
-export interface AlterOptions extends ChangeOptions {
+interface AlterOptions extends ChangeOptions {
   /** Resets unlisted settings to their defaults. */
   readonly replacesAll?: boolean
   /** A new replication factor. */
