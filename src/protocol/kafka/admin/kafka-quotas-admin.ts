@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Serves client quotas, with the checks and the table of AlterClientQuotas.
-import { BatchedCall } from '#base/async/batched-call'
+
 import { must } from '#base/assert'
+import { BatchedCall } from '#base/async/batched-call'
 import { percentDecoded } from '#base/text/percent-decoded'
 import { type ApiRoute, firstOf, invalidField } from '#contract/http/route'
 import { KAFKA_QUOTAS } from '#contract/resource/kafka-quotas'

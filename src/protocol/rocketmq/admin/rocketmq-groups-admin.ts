@@ -12,8 +12,8 @@ import { MOVE, MOVE_COUNT, moveJson } from '#contract/http/move'
 import { lossOf } from '#contract/http/preview'
 import {
   type ApiRoute,
-  missingIn,
   invalidField,
+  missingIn,
   plannedRoute,
   type RouteSource,
   TYPED_TIME_FORMS,

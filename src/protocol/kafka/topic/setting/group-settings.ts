@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // The configs of consumer and share groups. As in Kafka, they are set by group id, whether or not the group exists, and outlive the group.
-import { CoalescedCall } from '#base/async/coalesced-call'
+
 import { BatchedCall } from '#base/async/batched-call'
+import { CoalescedCall } from '#base/async/coalesced-call'
 import { slicesOf } from '#base/collection/slices'
 import type { Component } from '#base/component'
 import { heartbeatIntervalOf } from '#base/config/section/kafka-schema'
