@@ -30,6 +30,8 @@ export interface ChangeRequest<R extends Resource> {
   readonly given?: Partial<ItemOf<R>>
   /** Empty for a resource file. */
   readonly options: OptionsOf<R>
+  /** For a resource file: all its checked items of this resource and tenant, by identity. Every call gets the same map. */
+  readonly file?: ReadonlyMap<string, ItemOf<R>>
 }
 
 export interface Edit<R extends Resource, Stored> {

@@ -61,9 +61,9 @@ function inWaves(changes: readonly Change[]): readonly (readonly Change[])[] {
 export const unitsOf = ({ group, changes }: Step): readonly (readonly Change[])[] =>
   group.resource.isInterdependent ? [changes] : changes.map((change) => [change])
 
-export async function planUnit(collection: Collection, changes: readonly Change[], caller: Caller): Promise<StepPlan> {
+export async function planUnit(group: Group, collection: Collection, changes: readonly Change[], caller: Caller): Promise<StepPlan> {
   const { binding } = collection
-  const request = { caller, options: {} }
+  const request = { caller, options: {}, file: group.items }
   const edits = changes.map((change) => ({
     item: change.after,
     current: change.before?.stored,
@@ -104,7 +104,7 @@ export async function reviewSteps(steps: readonly Step[], { caller, clock, share
     const [first] = unit as [Change]
     const { resource, tenant } = group
     try {
-      const plan = await planUnit(collection, unit, caller)
+      const plan = await planUnit(group, collection, unit, caller)
       if (!wantsEffects) return
       if (spentMs > CREATION_EFFECTS_MS_MAX && unit.length === 1 && first.before === undefined) undescribed++
       else effects.set(first, await effectsOfDryRun(clock, plan.effects))

@@ -70,7 +70,7 @@ async function writeUnit(scope: ResourceScope, group: Group, collection: Collect
   const entries = await Promise.all(unit.map((change) => audit.begin(entryOf(scope, group, change))))
   let outcome: string = OUTCOME.done
   try {
-    await (await planUnit(collection, unit, scope.caller)).commit()
+    await (await planUnit(group, collection, unit, scope.caller)).commit()
   } catch (error) {
     // An earlier change can have made this one too, as deleting a queue deletes its bindings.
     const mayBeDone = error instanceof StaleItem || isPlatformError(error, ERROR_CODES.notFound)
