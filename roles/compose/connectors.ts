@@ -6,6 +6,7 @@ import type { Config } from '#base/config/schema'
 import type { Ports } from '#base/port/ports'
 import type { Broker, ClusterDeps } from '#broker'
 import {
+  ConnectorEditor,
   type ConnectorHost,
   ConnectorService,
   Connectors,
@@ -78,22 +79,29 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
   const sites = new Sites(ports, connectors, host, nodes)
   broker.linkServer = sites.accept
   broker.otherReaders.push(...connectorReaders(connectors, sites, nodes))
-  const service = new ConnectorService(connectors, ports.clock, nodes, {
+  broker.guards.decoders = () =>
+    [...connectors.known].flatMap(([connector, { table }]) => {
+      const target = typeof table['decode'] === 'string' ? broker.catalog.targetOf(table['decode']) : undefined
+      return target === undefined ? [] : { ...target, connector }
+    })
+  const deps = {
     schemas: host.schemas,
     searches,
     mirrors: host.mirrors,
     quota: broker.shared.quota,
-    publishAdviceOf: (topic) => broker.protocols.flatMap((protocol) => protocol.publishAdviceOf?.(topic) ?? []),
-  })
+    publishAdviceOf: (topic: string) => broker.protocols.flatMap((protocol) => protocol.publishAdviceOf?.(topic) ?? []),
+  }
+  const service = new ConnectorService(connectors, ports.clock, nodes, deps)
+  const editor = new ConnectorEditor(connectors, ports.clock, deps)
   const links = new LinkService(connectors, sites, engine, ports.clock, nodes)
   broker.shared.observers.backlogs.addSource('connector', connectorBacklogs(service, connectors))
   broker.shared.observers.backlogs.addSource('site', siteBacklogs(links))
   const mirrors = new MirrorService(connectors, nodes)
-  const changes = connectorChanges(connectors, (name, table) => service.set(name, table))
+  const changes = connectorChanges(connectors, (name, table) => editor.save(name, table))
   return {
     connectors,
     sites,
     changes,
-    routes: [() => connectorRoutes(service), () => mirrorRoutes(mirrors), connectorTypeRoutes, () => linkRoutes(links)],
+    routes: [() => connectorRoutes(service, editor), () => mirrorRoutes(mirrors), connectorTypeRoutes, () => linkRoutes(links)],
   }
 }

@@ -47,6 +47,7 @@ const SHARED_RESOURCES: ReadonlySet<string> = new Set([
   'logs',
   'messages',
   'registry',
+  'schema-registry',
   'schemas',
   'series',
   'topic-sizes',

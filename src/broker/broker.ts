@@ -17,7 +17,6 @@ import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import type { PartitionedTopic, TopicPolicy } from '#contract/topic/topic-policy'
 import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { DeferredReads, DeferredReleases, Delivery, SEQUENCE_SERVICE, SequenceTransfer, sequenceTransferService } from '#messaging'
-import type { SchemaCatalog } from '#schema'
 import { type BrokerDeps, composeShared, type SchemaServices, type SessionCounts, type SharedServices } from './compose.ts'
 import { ConnectionDirectory } from './connection/connection-directory.ts'
 import { type Destination, HandOvers } from './connection/hand-over.ts'
@@ -43,7 +42,7 @@ export class Broker implements Component {
   readonly shared: SharedServices
   readonly schemas: SchemaServices['schemas']
   readonly guards: SchemaServices['guards']
-  readonly catalog: SchemaCatalog
+  readonly catalog: StoredSchemaCatalog
   readonly accessPreviews: AccessPreviews
   readonly protocols: readonly Protocol[]
   readonly directory: ConnectionDirectory

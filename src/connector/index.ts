@@ -2,6 +2,7 @@
 
 export { connectorBacklogs, siteBacklogs } from './admin/connector-backlogs.ts'
 export { connectorChanges } from './admin/connector-changes.ts'
+export { ConnectorEditor } from './admin/connector-editor.ts'
 export { connectorReaders } from './admin/connector-readers.ts'
 export { ConnectorService } from './admin/connector-service.ts'
 export { connectorTypeRoutes } from './admin/connector-types-admin.ts'

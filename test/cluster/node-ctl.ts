@@ -30,6 +30,7 @@ export async function ctlOf(httpPort: number, parts: Partial<Shell> = {}) {
     return out
   }
   return {
+    token,
     run,
     done,
     json: async <T>(line: string): Promise<T> => JSON.parse(await done(`${line} -o json`)) as T,

@@ -25,7 +25,11 @@ export const CONNECTION_FIELDS = {
 
 export const CONNECTION_QUERY = {
   limit: PAGE_QUERY.limit,
-  after: z.string().regex(CONNECTION_ID).optional().describe('`meta.next` of the previous page; omit for the first page.'),
+  after: z
+    .string()
+    .regex(CONNECTION_ID, 'expected `meta.next` of the previous page')
+    .optional()
+    .describe('`meta.next` of the previous page; omit for the first page.'),
   clientId: z.string().optional().describe('A substring of the client id.'),
 }
 

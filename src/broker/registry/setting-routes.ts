@@ -31,9 +31,9 @@ export function settingRoutes(registry: SchemaRegistry): readonly RegistryRoute[
     ...routesOf({
       path: '/config',
       fields: [
-        { setting: registry.compatibility, name: 'compatibility', shownAs: 'compatibilityLevel' },
-        { setting: registry.policy, name: 'compatibilityPolicy' },
-        { setting: registry.normalize, name: 'normalize' },
+        { setting: registry.settings.compatibility, name: 'compatibility', shownAs: 'compatibilityLevel' },
+        { setting: registry.settings.policy, name: 'compatibilityPolicy' },
+        { setting: registry.settings.normalize, name: 'normalize' },
       ],
       ...{ invalidCode: CODES.invalidCompatibility, notSetCode: CODES.compatibilityNotSet },
       // Some clients set it whenever they register the first version.
@@ -49,13 +49,13 @@ export function settingRoutes(registry: SchemaRegistry): readonly RegistryRoute[
     }),
     ...routesOf({
       path: '/mode',
-      fields: [{ setting: registry.mode, name: 'mode' }],
+      fields: [{ setting: registry.settings.mode, name: 'mode' }],
       ...{ invalidCode: CODES.invalidMode, notSetCode: CODES.modeNotSet },
       action: 'administer',
       obstacleOf: (request, mode) => {
         const subject = subjectOf(request)
         const hasVersions = subject === ALL_SUBJECTS ? registry.subjects.size > 0 : registry.subjects.has(subject)
-        const beginsImport = mode === 'import' && registry.mode.of(subject) !== 'import'
+        const beginsImport = mode === 'import' && registry.settings.mode.of(subject) !== 'import'
         return beginsImport && hasVersions && !isSet(request, 'force') ? 'there are versions already: import with force=true' : undefined
       },
     }),
@@ -118,7 +118,7 @@ function routesOf(form: SettingForm): readonly RegistryRoute[] {
     const obstacle = form.obstacleOf(request)
     if (obstacle !== undefined) return refusal(CODES.notPermitted, obstacle)
     const before = current(subject)
-    for (const { setting } of fields) await setting.remove(subject)
+    for (const { setting } of fields) await setting.set(subject, undefined)
     return before
   }
   return [form.path, `${form.path}/:subject`].flatMap((path): readonly RegistryRoute[] => [

@@ -3,10 +3,12 @@
 import * as z from 'zod'
 import { PLAIN_MESSAGES } from '#contract/http/issue-message'
 import { type RegistryRequest, type RegistryResponse, type RegistryRoute, refusal } from '#contract/http/registry-route'
+import { SUBJECT } from '#contract/resource/schemas'
 import { isPayloadFormat, SCHEMA_TYPES } from '#schema'
 import { REFERENCES_MAX } from '../schema/compile-job.ts'
 import type { SchemaGuards } from '../schema/schema-guards.ts'
-import { demandReadable, type SchemaSource, SUBJECT_NAME } from '../schema/schema-identity.ts'
+import { demandReadable, type SchemaSource } from '../schema/schema-identity.ts'
+import { SchemaItems } from '../schema/schema-items.ts'
 import type { SchemaRegistry } from '../schema/schema-registry.ts'
 import type { GivenNumbers, SchemaVersion } from '../schema/schema-versions.ts'
 import {
@@ -26,7 +28,6 @@ import {
 const INTEGER = z.number().int().max(NUMBER_MAX)
 /** Clients write "none" as null, 0 or -1. */
 const GIVEN = INTEGER.nullish().transform((value) => ((value ?? 0) > 0 ? (value as number) : undefined))
-const NAME = z.string().regex(SUBJECT_NAME)
 
 const BODY = z.object({
   schema: z.string().min(1),
@@ -36,7 +37,7 @@ const BODY = z.object({
     .transform((name) => (name || 'avro').toLowerCase())
     .pipe(z.enum(SCHEMA_TYPES)),
   references: z
-    .array(z.object({ name: NAME, subject: NAME, version: INTEGER }))
+    .array(z.object({ name: SUBJECT, subject: SUBJECT, version: INTEGER }))
     .max(REFERENCES_MAX)
     .nullish(),
   id: GIVEN,
@@ -72,7 +73,7 @@ export function schemaBodyRoutes(registry: SchemaRegistry): readonly RegistryRou
     return json({ is_compatible: obstacle === undefined, ...(isSet(request, 'verbose') && { messages }) })
   }
   const normalizes = (request: RegistryRequest): boolean =>
-    isSet(request, 'normalize') || registry.normalize.of(subjectOf(request)) === 'true'
+    isSet(request, 'normalize') || registry.settings.normalize.of(subjectOf(request)) === 'true'
   const register: SchemaAnswer = async (source, request, given) => {
     const name = subjectOf(request)
     const options = { ...given, api: 'registry', normalizes: normalizes(request) } as const
@@ -111,11 +112,10 @@ function reservedChange(registry: SchemaRegistry, name: string, { id }: GivenNum
 }
 
 export function deleteRoutes(registry: SchemaRegistry, guards: SchemaGuards): readonly RegistryRoute[] {
+  const items = new SchemaItems(registry, guards)
   const allOf = (request: RegistryRequest): readonly SchemaVersion[] => registry.versions.bySubject.get(subjectOf(request)) ?? []
   const remove = async (request: RegistryRequest, versions: readonly SchemaVersion[], answer: unknown): Promise<RegistryResponse> => {
-    const name = subjectOf(request)
-    if (registry.subjects.get(name)?.versions.every((one) => versions.includes(one))) guards.demandUnused(name)
-    await registry.remove(name, versions, isSet(request, 'permanent') ? 'erase' : 'delete')
+    await items.planRemoval(subjectOf(request), versions, isSet(request, 'permanent') ? 'erase' : 'delete').commit()
     return json(answer)
   }
   const deleteSubject = async (request: RegistryRequest): Promise<RegistryResponse> => {

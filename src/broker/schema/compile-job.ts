@@ -3,7 +3,7 @@
 import { messageOf } from '#base/error'
 import type { Compilation, SchemaCompiler, UsedSchema } from '#schema'
 import type { SchemaSource } from './schema-identity.ts'
-import type { SchemaVersions } from './schema-versions.ts'
+import type { VersionLookup } from './schema-versions.ts'
 
 export const MIB = 1024 * 1024
 /** The limit on a schema's direct and transitive references. */
@@ -43,12 +43,12 @@ export class CompileJob<Result extends object> {
 }
 
 /** Resolves the references in the first step, so that a missing one fails the job. */
-export function* stepsOf<Result>(source: SchemaSource, versions: SchemaVersions, compile: SchemaCompiler<Result>): Compilation<Result> {
+export function* stepsOf<Result>(source: SchemaSource, versions: VersionLookup, compile: SchemaCompiler<Result>): Compilation<Result> {
   return yield* compile(source.schema, usedBy(source, versions))
 }
 
 /** The schemas that one refers to, in dependency order. Of two with one name, the first counts. Throws if one is missing or they are too large. */
-export function usedBy(source: SchemaSource, versions: Pick<SchemaVersions, 'find'>): readonly UsedSchema[] {
+export function usedBy(source: SchemaSource, versions: VersionLookup): readonly UsedSchema[] {
   const used: UsedSchema[] = []
   const names = new Set<string>()
   const collect = ({ type, references }: SchemaSource): void => {

@@ -9,7 +9,7 @@ import type { CompiledSchema, SchemaCompiler } from '#schema'
 import { SCHEMA_LANGUAGES, type SchemaType } from '#schema'
 import { CompileJob, MIB, SLICE_WEIGHT, stepsOf } from './compile-job.ts'
 import type { SchemaSource } from './schema-identity.ts'
-import type { SchemaVersion, SchemaVersions } from './schema-versions.ts'
+import type { SchemaVersion, SchemaVersions, VersionLookup } from './schema-versions.ts'
 
 const CACHE_WEIGHT_MAX = 96 * MIB
 const CACHE_FULL = `the schemas that validate topics take at most ${CACHE_WEIGHT_MAX / MIB} MiB when compiled: delete old versions`
@@ -96,10 +96,10 @@ export class CompiledSchemas {
   }
 
   /** Why a schema could not validate payloads as a version of the subject. Caches nothing. Rejects with notReady. */
-  async obstacleToAdding(subject: string, source: SchemaSource): Promise<string | undefined> {
+  async obstacleToAdding(subject: string, source: SchemaSource, versions: VersionLookup): Promise<string | undefined> {
     const compile = await this.#load(source.type)
     if (typeof compile === 'string') throw new PlatformError(ERROR_CODES.notReady, compile)
-    const job = new CompileJob(stepsOf(source, this.#versions, compile))
+    const job = new CompileJob(stepsOf(source, versions, compile))
     const compiled = await this.#finish(job)
     if (typeof compiled === 'string') return compiled
     return this.#isInUse(subject) && job.weight > this.#unpinnedCapacity() ? CACHE_FULL : undefined

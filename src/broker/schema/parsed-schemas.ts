@@ -18,7 +18,7 @@ import {
 import { CompileJob, SLICE_WEIGHT, stepsOf } from './compile-job.ts'
 import { identityOf, referenceKey, type SchemaSource } from './schema-identity.ts'
 import type { Compatibility } from './schema-setting.ts'
-import type { SchemaVersion, SchemaVersions } from './schema-versions.ts'
+import type { SchemaVersion, VersionLookup } from './schema-versions.ts'
 
 export interface Equivalence {
   /** Whether the order of declarations and the spelling of type names are ignored. */
@@ -28,19 +28,19 @@ export interface Equivalence {
 }
 
 export class ParsedSchemas {
-  readonly #versions: SchemaVersions
+  readonly #versions: VersionLookup
   readonly #share: LoopShare
   /** One job at a time bounds the memory of unfinished ones. */
   readonly #slots = new Semaphore(1)
 
-  constructor(versions: SchemaVersions, share: LoopShare) {
+  constructor(versions: VersionLookup, share: LoopShare) {
     this.#versions = versions
     this.#share = share
   }
 
   /** Rejects with configInvalid and notReady. */
-  async parse(source: SchemaSource): Promise<ParsedSchema> {
-    return await this.#withParsed(source, async (result) => demandValid(result))
+  async parse(source: SchemaSource, lookup?: VersionLookup): Promise<ParsedSchema> {
+    return await this.#withParsed(source, async (result) => demandValid(result), lookup)
   }
 
   /** A Protobuf schema as a file descriptor in base64; any other as its text. Rejects like `parse`. */
@@ -91,8 +91,9 @@ export class ParsedSchemas {
     added: ParsedSchema,
     level: Compatibility,
     rules: ComparisonRules,
+    lookup: VersionLookup,
   ): Promise<string | undefined> {
-    const earlier = await this.#withParsed(before, async (result) => result)
+    const earlier = await this.#withParsed(before, async (result) => result, lookup)
     if (typeof earlier === 'string') return earlier
     const compare = async (writer: ParsedSchema, reader: ParsedSchema): Promise<string | undefined> => {
       await this.#share.enter()
@@ -127,10 +128,14 @@ export class ParsedSchemas {
   }
 
   /** `use` ends before the next job begins. A string tells it why the schema is invalid. */
-  async #withParsed<Result>(source: SchemaSource, use: (result: ParsedSchema | string) => Promise<Result>): Promise<Result> {
+  async #withParsed<Result>(
+    source: SchemaSource,
+    use: (result: ParsedSchema | string) => Promise<Result>,
+    lookup = this.#versions,
+  ): Promise<Result> {
     const parse = await SCHEMA_LANGUAGES[source.type].loadParser().catch(messageOf)
     if (typeof parse === 'string') throw new PlatformError(ERROR_CODES.notReady, parse)
-    const job = new CompileJob(stepsOf(source, this.#versions, parse))
+    const job = new CompileJob(stepsOf(source, lookup, parse))
     return await this.#slots.run(async () => {
       while (job.result === undefined) {
         await this.#share.enter()

@@ -17,8 +17,13 @@ import type { SchemaVersion } from './schema-versions.ts'
 const AUTO = 'auto'
 const MESSAGE = /(?<=.#)[\w.]+$/
 
-interface Choice {
+export interface SchemaTarget {
   readonly subject: string
+  /** Set if only this version is used. */
+  readonly pinned?: number
+}
+
+interface Choice extends SchemaTarget {
   readonly plain: readonly SchemaVersion[]
 }
 
@@ -45,6 +50,13 @@ export class StoredSchemaCatalog implements SchemaCatalog {
     const compiled = await Promise.all(resolved.plain.map((version) => this.compile(version)))
     const narrowed = withMessage({ framed: undefined, plain: compiled.filter((one) => typeof one !== 'string'), message })
     return typeof narrowed === 'string' ? narrowed : undefined
+  }
+
+  /** The stored schema that the choice names, if any. */
+  targetOf(choice: string): SchemaTarget | undefined {
+    const [schema] = this.#split(choice)
+    const resolved = schema === AUTO ? undefined : this.#resolve(schema)
+    return typeof resolved === 'string' ? undefined : resolved
   }
 
   /** A subject's name may itself contain '#'. */
@@ -90,6 +102,6 @@ export class StoredSchemaCatalog implements SchemaCatalog {
     const [, subject = choice, number] = /^(.+):(\d{1,9})$/.exec(choice) ?? []
     if (!subjects.has(subject)) return `there is no schema '${subject}'`
     const pinned = subjects.get(subject)?.versions.find(({ version }) => version === Number(number))
-    return pinned === undefined ? `the schema '${subject}' has no version ${number}` : { subject, plain: [pinned] }
+    return pinned === undefined ? `the schema '${subject}' has no version ${number}` : { subject, pinned: pinned.version, plain: [pinned] }
   }
 }

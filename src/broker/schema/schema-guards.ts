@@ -9,6 +9,7 @@ import type { TopicResolver } from '#contract/topic/topic-resolver'
 import { DEAD_LETTER, type MessageAuthor, type OnInvalid, type PayloadGuard, type PayloadProblem, type Shard } from '#messaging'
 import type { PayloadErrorReason } from '#schema'
 import type { RefusalLog } from '../metric/refusal-log.ts'
+import type { SchemaTarget } from './schema-catalog.ts'
 import type { SchemaRegistry } from './schema-registry.ts'
 
 export interface GuardServices {
@@ -23,6 +24,8 @@ type Counters = Readonly<Record<PayloadErrorReason | 'unchecked', Counter>>
 const PROBLEM_CHARACTERS_MAX = 300
 
 export class SchemaGuards {
+  /** The connectors that name a schema in `decode`. */
+  decoders = (): readonly (SchemaTarget & { readonly connector: string })[] => []
   readonly #registry: SchemaRegistry
   readonly #services: GuardServices
   readonly #counters: Counters
@@ -55,11 +58,17 @@ export class SchemaGuards {
     return this.#topics.filter((topic) => topic.schema === schema)
   }
 
-  /** Throws conflict while topics have the schema. */
-  demandUnused(schema: string): void {
+  /** Throws conflict if topics or connectors need a version of the schema besides the `kept` ones. */
+  demandUnused(schema: string, kept: readonly number[]): void {
     const [user] = this.usersOf(schema)
-    if (user !== undefined)
+    if (user !== undefined && kept.length === 0)
       throw new PlatformError(ERROR_CODES.conflict, `the topics '${user.filter}' have the schema '${schema}': change their settings first`)
+    const decoder = this.decoders().find(
+      ({ subject, pinned }) => subject === schema && (pinned === undefined ? kept.length === 0 : !kept.includes(pinned)),
+    )
+    if (decoder === undefined) return
+    const which = `${decoder.pinned === undefined ? '' : `version ${decoder.pinned} of `}the schema '${schema}'`
+    throw new PlatformError(ERROR_CODES.conflict, `the connector '${decoder.connector}' decodes with ${which}: change or delete it first`)
   }
 
   warnings(): readonly string[] {

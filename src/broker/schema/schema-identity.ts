@@ -21,10 +21,6 @@ export interface SchemaSource {
   readonly references: readonly SchemaReference[]
 }
 
-/** Kafka clients name subjects after topics, types and files. Settings of topics can name only those that fit SCHEMA_NAME. */
-export const SUBJECT_NAME = /^\P{Cc}{1,512}$/u
-export const SUBJECT_NAME_RULE = 'expected 1 to 512 characters, and no control characters'
-
 /** Escaped as JSON, the text must fit a metadata value of 256 KiB. */
 export const SCHEMA_BYTES_MAX = 128 * 1024
 

@@ -15,17 +15,9 @@ import { FRAME_BYTES, frameIdOf, PAYLOAD_BYTES_MAX, type ParsedSchema, Payload, 
 import { CompiledSchemas } from './compiled-schemas.ts'
 import { ParsedSchemas } from './parsed-schemas.ts'
 import { demandReadable, identityOf, type SchemaSource, spellingOf } from './schema-identity.ts'
-import {
-  ALL_SUBJECTS,
-  COMPATIBILITIES,
-  type Compatibility,
-  MODES,
-  type Mode,
-  POLICIES,
-  type Policy,
-  SchemaSetting,
-} from './schema-setting.ts'
-import { type GivenNumbers, type SchemaVersion, SchemaVersions } from './schema-versions.ts'
+import { ALL_SUBJECTS, type Compatibility, type Policy, SchemaSettings, type SubjectSettings } from './schema-setting.ts'
+import { type GivenNumbers, type NewVersion, type SchemaVersion, SchemaVersions, type VersionLookup } from './schema-versions.ts'
+import { VersionImporter } from './version-importer.ts'
 
 export interface Subject {
   readonly name: string
@@ -43,6 +35,18 @@ export interface AddOptions extends GivenNumbers {
   readonly normalizes?: boolean
 }
 
+/** The rules by which a new version is judged. */
+interface Admission {
+  readonly api: AddOptions['api']
+  /** An imported version may have defects, and is not compared. */
+  readonly isImport: boolean
+  readonly level: Compatibility
+  readonly policy: Policy
+  readonly lookup: VersionLookup
+}
+
+type EarlierVersion = SchemaSource & { readonly version: number }
+
 /** A payload without a schema id is tried against this many versions, newest first. */
 export const VERSIONS_CHECKED = 16
 /** A request holds its parsed schema, of up to 32 MiB, while it waits for earlier versions to be parsed. */
@@ -51,13 +55,11 @@ const MISSING = 'it does not exist'
 
 export class SchemaRegistry {
   readonly versions: SchemaVersions
-  readonly compatibility: SchemaSetting<Compatibility>
-  readonly mode: SchemaSetting<Mode>
-  readonly policy: SchemaSetting<Policy>
-  readonly normalize: SchemaSetting<'false' | 'true'>
+  readonly settings: SchemaSettings
   readonly parsed: ParsedSchemas
   readonly compiled: CompiledSchemas
   readonly ignoredMetadata: RateLimitedLog
+  readonly #importer: VersionImporter
   readonly #quota: QuotaGuard | undefined
   readonly #subjects = new Map<string, Subject>()
   readonly #checks = new Semaphore(CONCURRENT_CHECKS)
@@ -74,10 +76,8 @@ export class SchemaRegistry {
     this.#quota = quota
     quota?.countStored('schemas', () => this.#subjects.size)
     this.versions = new SchemaVersions(tables, clock)
-    this.compatibility = new SchemaSetting<Compatibility>(tables, 'compatibility', COMPATIBILITIES)
-    this.mode = new SchemaSetting<Mode>(tables, 'mode', MODES)
-    this.policy = new SchemaSetting<Policy>(tables, 'policy', POLICIES)
-    this.normalize = new SchemaSetting(tables, 'normalize', ['false', 'true'])
+    this.#importer = new VersionImporter(this.versions)
+    this.settings = new SchemaSettings(tables)
     const share = new LoopShare(clock)
     this.parsed = new ParsedSchemas(this.versions, share)
     this.compiled = new CompiledSchemas(this.versions, share, (subject) => this.#inUse.has(subject))
@@ -85,9 +85,10 @@ export class SchemaRegistry {
 
   /** Resolves when payloads can be checked. */
   async start(): Promise<void> {
+    const { compatibility, mode, policy, normalize } = this.settings
     await Promise.all([
-      this.compatibility.follow((names) => this.#arrange(names.includes(ALL_SUBJECTS) ? this.versions.bySubject.keys() : names)),
-      ...[this.mode, this.policy, this.normalize].map((setting) => setting.follow(() => undefined)),
+      compatibility.follow((names) => this.#arrange(names.includes(ALL_SUBJECTS) ? this.versions.bySubject.keys() : names)),
+      ...[mode, policy, normalize].map((setting) => setting.follow(() => undefined)),
     ])
     await this.versions.follow((names) => {
       this.#arrange(names)
@@ -191,19 +192,55 @@ export class SchemaRegistry {
       const serial = this.versions.nextSerial
       const same = await this.findDuplicate(name, source, options)
       if (same !== undefined) return same
-      const parsed = await this.#parseNew(name, source, api)
+      const admission = this.#admissionOf(name, api)
+      const parsed = await this.#parseNew(name, source, admission)
       this.demandWritable(name)
       this.#demandFree(name, source, options)
       if (!this.#subjects.has(name) && this.#quota?.admits('schemas') === false)
         throw new PlatformError(ERROR_CODES.quotaExceeded, this.#quota.refuse('schemas'))
-      const earlier = this.mode.of(name) === 'import' ? [] : this.#comparedVersions(name)
-      const obstacle = await this.#obstacleAmong(earlier, source, parsed, this.policyOf(name, api))
+      const earlier = admission.isImport ? [] : this.#subjects.get(name)?.versions
+      const obstacle = await this.#obstacleAmong(name, earlier, source, parsed, admission)
       if (obstacle !== undefined) throw new PlatformError(ERROR_CODES.conflict, obstacle)
       const added = await this.versions.add(serial, name, source, options)
       if (added === undefined) continue
       // A topic may be given this schema next.
       if (api === 'admin') await this.compiled.of(added)
       return added
+    }
+  }
+
+  /**
+   * Judges a version of a resource file as `add` would, and rejects like it. One with an id counts as imported. `earlier` are the
+   * versions before it, the newest first, and `settings` those that the subject is getting.
+   */
+  async demandAdmissible(
+    version: NewVersion,
+    earlier: readonly EarlierVersion[],
+    settings: SubjectSettings,
+    lookup: VersionLookup,
+  ): Promise<void> {
+    const { subject, id } = version
+    const isImport = id !== undefined
+    const { api, ...defaults } = this.#admissionOf(ALL_SUBJECTS, isImport ? 'registry' : 'admin')
+    const { compatibility: level = defaults.level, compatibilityPolicy: policy = defaults.policy } = settings
+    const admission = { api, isImport, level, policy, lookup }
+    if (isImport) this.#demandIdFree(id, version)
+    const obstacle = await this.#checks.run(async () => {
+      const parsed = await this.#parseNew(subject, version, admission)
+      return await this.#obstacleAmong(subject, isImport ? [] : earlier, version, parsed, admission)
+    })
+    if (obstacle !== undefined) throw new PlatformError(ERROR_CODES.conflict, obstacle)
+  }
+
+  /** Stores an admissible version. A new id is above `idFloor`. `verify` sees the state that the write depends on, and may throw. */
+  async import(version: NewVersion, idFloor: number, verify: () => void): Promise<void> {
+    const quota = version.isDeleted || this.#subjects.has(version.subject) ? undefined : this.#quota
+    const reservation = await quota?.reserve('schemas')
+    if (quota !== undefined && reservation?.count === 0) throw new PlatformError(ERROR_CODES.quotaExceeded, quota.refuse('schemas'))
+    try {
+      await this.#importer.add({ version, idFloor, verify })
+    } finally {
+      reservation?.release()
     }
   }
 
@@ -221,31 +258,20 @@ export class SchemaRegistry {
     return newest !== undefined && spellingOf(newest) === spellingOf(source) ? newest : undefined
   }
 
-  policyOf(name: string, api: AddOptions['api']): Policy {
-    return this.policy.explicit(name) ?? (api === 'registry' ? 'strict' : 'lenient')
-  }
-
   /**
    * Returns why a schema is incompatible with `before`, or by default with the versions that the subject's compatibility level
    * selects. Rejects if the schema is invalid.
    */
   async obstacleFor(name: string, source: SchemaSource, before?: SchemaVersion): Promise<string | undefined> {
     return await this.#checks.run(async () => {
-      const parsed = await this.#parseNew(name, source, 'registry')
-      return await this.#obstacleAmong(before ? [before] : this.#comparedVersions(name), source, parsed, this.policyOf(name, 'registry'))
+      const admission = this.#admissionOf(name, 'registry')
+      const parsed = await this.#parseNew(name, source, admission)
+      return await this.#obstacleAmong(name, before ? [before] : this.#subjects.get(name)?.versions, source, parsed, admission)
     })
   }
 
-  /** Deletes versions of a subject. Those that are not erased can still be found by their ids. Rejects with conflict while another version refers to one, and notPermitted. */
-  async remove(name: string, versions: readonly SchemaVersion[], how: 'delete' | 'erase'): Promise<void> {
-    this.demandRemovable(name, versions, how)
-    for (const version of versions) await this.versions[how](version)
-    if (!this.#subjects.has(name))
-      await Promise.all([this.compatibility, this.mode, this.policy, this.normalize].map((setting) => setting.remove(name)))
-  }
-
-  demandRemovable(name: string, versions: readonly SchemaVersion[], how: 'delete' | 'erase'): void {
-    this.demandWritable(name)
+  /** Throws conflict while another version refers to one of these. A soft-deleted referrer only prevents erasing. */
+  demandUnreferenced(name: string, versions: readonly SchemaVersion[], how: 'delete' | 'erase'): void {
     const leaving = new Set(versions.map(({ serial }) => serial))
     const referrer = this.versions
       .referrersOf(name, versions)
@@ -256,31 +282,42 @@ export class SchemaRegistry {
 
   /** Throws notPermitted when the mode of the subject allows no changes. */
   demandWritable(name: string): void {
-    if (this.mode.of(ALL_SUBJECTS) === 'readonly-override' || this.mode.of(name).startsWith('readonly'))
-      throw new PlatformError(ERROR_CODES.notPermitted, `${name === ALL_SUBJECTS ? 'the registry' : `'${name}'`} is in read-only mode`)
+    const { mode } = this.settings
+    if (mode.of(ALL_SUBJECTS) === 'readonly-override' || mode.of(name).startsWith('readonly'))
+      throw notPermitted(`${name === ALL_SUBJECTS ? 'the registry' : `'${name}'`} is in read-only mode`)
   }
 
   #demandFree(name: string, source: SchemaSource, { id, version }: GivenNumbers): void {
-    const refuse = (why: string): never => {
-      throw new PlatformError(ERROR_CODES.notPermitted, why)
+    if (this.settings.mode.of(name) !== 'import') {
+      if (id !== undefined || version !== undefined)
+        throw notPermitted(`'${name}' is not in import mode: the registry chooses id and version`)
+      return
     }
-    if (this.mode.of(name) !== 'import') {
-      if (id !== undefined || version !== undefined) refuse(`'${name}' is not in import mode: the registry chooses id and version`)
-    } else if (id === undefined) refuse(`'${name}' is in import mode: a schema has to bring its id`)
-    else if (
-      this.versions.byId
-        .get(id)
-        ?.slice(0, 1)
-        .some((one) => one.identity() !== identityOf(source))
-    )
-      refuse(`another schema has the id ${id}`)
-    else if (version !== undefined && this.versions.find(name, version) !== undefined) refuse(`'${name}' has a version ${version}`)
+    if (id === undefined) throw notPermitted(`'${name}' is in import mode: a schema has to bring its id`)
+    this.#demandIdFree(id, source)
+    if (version !== undefined && this.versions.find(name, version) !== undefined) throw notPermitted(`'${name}' has a version ${version}`)
   }
 
-  async #parseNew(name: string, source: SchemaSource, api: AddOptions['api']): Promise<ParsedSchema> {
-    const parsed = await this.parsed.parse(source)
-    if (parsed.defect !== undefined && this.mode.of(name) !== 'import') throw new PlatformError(ERROR_CODES.configInvalid, parsed.defect)
-    const obstacle = api === 'admin' || this.#inUse.has(name) ? await this.compiled.obstacleToAdding(name, source) : undefined
+  #demandIdFree(id: number, source: SchemaSource): void {
+    const owner = this.versions.byId.get(id)?.[0]
+    if (owner !== undefined && owner.identity() !== identityOf(source)) throw notPermitted(`another schema has the id ${id}`)
+  }
+
+  #admissionOf(name: string, api: AddOptions['api']): Admission {
+    const { mode, compatibility, policy } = this.settings
+    return {
+      api,
+      isImport: mode.of(name) === 'import',
+      level: compatibility.of(name),
+      policy: policy.explicit(name) ?? (api === 'registry' ? 'strict' : 'lenient'),
+      lookup: this.versions,
+    }
+  }
+
+  async #parseNew(name: string, source: SchemaSource, { api, isImport, lookup }: Admission): Promise<ParsedSchema> {
+    const parsed = await this.parsed.parse(source, lookup)
+    if (parsed.defect !== undefined && !isImport) throw new PlatformError(ERROR_CODES.configInvalid, parsed.defect)
+    const obstacle = api === 'admin' || this.#inUse.has(name) ? await this.compiled.obstacleToAdding(name, source, lookup) : undefined
     if (obstacle === undefined) return parsed
     throw new PlatformError(
       ERROR_CODES.configInvalid,
@@ -288,27 +325,22 @@ export class SchemaRegistry {
     )
   }
 
-  #comparedVersions(name: string): readonly SchemaVersion[] {
-    const versions = this.#subjects.get(name)?.versions ?? []
-    return this.compatibility.of(name).endsWith('-transitive') ? versions : versions.slice(0, 1)
-  }
-
+  /** `earlier` has the newest first. */
   async #obstacleAmong(
-    earlier: readonly SchemaVersion[],
+    name: string,
+    earlier: readonly EarlierVersion[] | undefined,
     { type }: SchemaSource,
     added: ParsedSchema,
-    policy: Policy,
+    { level, policy, lookup }: Admission,
   ): Promise<string | undefined> {
-    for (const before of earlier) {
-      const { subject, version } = before
-      const level = this.compatibility.of(subject)
-      if (level === 'none') return undefined
-      const rules = { isLenient: policy === 'lenient', hasPlainPayloads: this.#inUse.has(subject) }
+    if (earlier === undefined || level === 'none') return undefined
+    const rules = { isLenient: policy === 'lenient', hasPlainPayloads: this.#inUse.has(name) }
+    for (const before of level.endsWith('-transitive') ? earlier : earlier.slice(0, 1)) {
       const obstacle =
         before.type === type
-          ? await this.parsed.obstacleBetween(before, added, level, rules)
+          ? await this.parsed.obstacleBetween(before, added, level, rules, lookup)
           : `it is in ${type}, and the version before in ${before.type}`
-      if (obstacle !== undefined) return `${obstacle} (compatibility of '${subject}' with version ${version}: ${level})`
+      if (obstacle !== undefined) return `${obstacle} (compatibility of '${name}' with version ${before.version}: ${level})`
     }
     return undefined
   }
@@ -317,10 +349,12 @@ export class SchemaRegistry {
     for (const name of names) {
       const versions = this.versions.bySubject.get(name)?.filter(({ isDeleted }) => !isDeleted) ?? []
       if (versions.length === 0) this.#subjects.delete(name)
-      else this.#subjects.set(name, { name, compatibility: this.compatibility.of(name), versions })
+      else this.#subjects.set(name, { name, compatibility: this.settings.compatibility.of(name), versions })
     }
   }
 }
+
+const notPermitted = (why: string): PlatformError => new PlatformError(ERROR_CODES.notPermitted, why)
 
 function withId(versions: readonly SchemaVersion[], id: number): SchemaVersion | undefined {
   for (const version of versions) if (version.id === id) return version

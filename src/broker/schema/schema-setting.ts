@@ -1,31 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
-// A per-subject setting with a global default, stored in the cluster, such as the compatibility level.
+// The per-subject settings with a global default, stored in the cluster, such as the compatibility level.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
+import type { ItemOf } from '#contract/resource/resource'
+import { COMPATIBILITIES, MODES, POLICIES, type SCHEMA_REGISTRY } from '#contract/resource/schemas'
 
-export const COMPATIBILITIES = [
-  'backward',
-  'forward',
-  'full',
-  'none',
-  'backward-transitive',
-  'forward-transitive',
-  'full-transitive',
-] as const
-/** 'backward': a new version reads what was written by the one before. 'forward': the reverse. '-transitive': the same with every earlier version. */
 export type Compatibility = (typeof COMPATIBILITIES)[number]
-
-/** 'lenient' lets a JSON Schema add properties to an open content model. */
-export const POLICIES = ['strict', 'lenient'] as const
 export type Policy = (typeof POLICIES)[number]
 
-export const MODES = ['readwrite', 'readonly', 'readonly-override', 'import'] as const
-/**
- * A global 'readonly-override' overrides per-subject modes. With 'import', new versions supply their own numbers and skip
- * compatibility checks.
- */
-export type Mode = (typeof MODES)[number]
+/** What is set for one subject itself, or for all. */
+export type SubjectSettings = ItemOf<typeof SCHEMA_REGISTRY>
 
 /** The key of the global setting. */
 export const ALL_SUBJECTS = ''
@@ -52,9 +37,18 @@ export class SchemaSetting<Value extends string> {
     return this.#table.watch(changed)
   }
 
+  subjects(): Iterable<string> {
+    return this.#table.entries.keys()
+  }
+
   /** What is set for the subject itself. */
   own(subject: string): Value | undefined {
     return this.#table.entries.get(subject)?.[this.#name]
+  }
+
+  /** As `own`, with every change that was acknowledged on any node. */
+  async read(subject: string): Promise<Value | undefined> {
+    return (await this.#table.read(subject))?.[this.#name]
   }
 
   /** What is set for the subject, or else for all subjects. */
@@ -67,14 +61,66 @@ export class SchemaSetting<Value extends string> {
     return this.explicit(subject) ?? this.values[0]
   }
 
-  /** Rejects with quotaExceeded. */
-  async set(subject: string, value: Value): Promise<void> {
-    if (this.own(subject) === undefined && this.#table.entries.size >= ENTRIES_MAX)
+  /** Undefined removes the value. `verify` sees the one that is replaced, and may throw. Rejects with quotaExceeded. */
+  async set(subject: string, value: Value | undefined, verify?: (stored: Value | undefined) => void): Promise<void> {
+    if (value !== undefined && this.own(subject) === undefined && this.#table.entries.size >= ENTRIES_MAX)
       throw new PlatformError(ERROR_CODES.quotaExceeded, `at most ${ENTRIES_MAX} subjects have a ${this.#name} of their own`)
-    await this.#table.put(subject, { [this.#name]: value })
-  }
-
-  async remove(subject: string): Promise<void> {
-    await this.#table.remove(subject)
+    await this.#table.update(subject, (stored) => {
+      verify?.(stored?.[this.#name])
+      return value && { [this.#name]: value }
+    })
   }
 }
+
+export class SchemaSettings {
+  readonly compatibility: SchemaSetting<Compatibility>
+  readonly policy: SchemaSetting<Policy>
+  readonly normalize: SchemaSetting<'false' | 'true'>
+  readonly mode: SchemaSetting<(typeof MODES)[number]>
+  readonly #byField: readonly (readonly [field: keyof SubjectSettings, SchemaSetting<string>])[]
+
+  constructor(tables: ClusterTables) {
+    this.compatibility = new SchemaSetting(tables, 'compatibility', COMPATIBILITIES)
+    this.policy = new SchemaSetting(tables, 'policy', POLICIES)
+    this.normalize = new SchemaSetting(tables, 'normalize', ['false', 'true'])
+    this.mode = new SchemaSetting(tables, 'mode', MODES)
+    this.#byField = [
+      ['compatibility', this.compatibility],
+      ['compatibilityPolicy', this.policy],
+      ['normalize', this.normalize],
+      ['mode', this.mode],
+    ]
+  }
+
+  subjects(): readonly string[] {
+    return this.#byField.flatMap(([, setting]) => [...setting.subjects()])
+  }
+
+  own(subject: string): SubjectSettings {
+    return settingsOf(this.#byField.map(([field, setting]) => [field, setting.own(subject)]))
+  }
+
+  async read(subject: string): Promise<SubjectSettings> {
+    return settingsOf(await Promise.all(this.#byField.map(async ([field, setting]) => [field, await setting.read(subject)] as const)))
+  }
+
+  /** Writes the settings that differ, each by compare-and-set. `verify` sees `before` with the value that a write replaces. */
+  async replace(
+    subject: string,
+    before: SubjectSettings,
+    after: SubjectSettings,
+    verify: (stored: SubjectSettings) => void,
+  ): Promise<void> {
+    for (const [field, setting] of this.#byField.filter(([name]) => before[name] !== after[name]))
+      await setting.set(subject, after[field]?.toString(), (value) => verify(settingsOf(Object.entries({ ...before, [field]: value }))))
+  }
+
+  async clear(subject: string): Promise<void> {
+    await Promise.all(this.#byField.map(([, setting]) => setting.set(subject, undefined)))
+  }
+}
+
+const settingsOf = (values: readonly (readonly [field: string, value: unknown])[]): SubjectSettings =>
+  Object.fromEntries(
+    values.flatMap(([field, value]) => (value === undefined ? [] : [[field, field === 'normalize' ? String(value) === 'true' : value]])),
+  )

@@ -8,7 +8,7 @@ import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { type Clock, expiryTime } from '#base/port/clock'
-import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
+import type { ClusterTables, VersionedTable } from '#contract/client/cluster/cluster-table'
 import { SCHEMA_TYPES, type SchemaType } from '#schema'
 import { identityOf, type SchemaReference, type SchemaSource, spellingOf } from './schema-identity.ts'
 
@@ -35,6 +35,18 @@ export interface SchemaVersion extends SchemaSource {
   readonly isDeleted: boolean
 }
 
+/** A version to store. Without an id, it gets that of an equal schema, or a new one. */
+export interface NewVersion extends SchemaSource, Pick<SchemaVersion, 'subject' | 'version' | 'isDeleted'> {
+  readonly id: number | undefined
+}
+
+export type NumberedVersion = NewVersion & { readonly id: number }
+
+/** Resolves references. */
+export interface VersionLookup {
+  find(subject: string, version: number): SchemaSource | undefined
+}
+
 /** Numbers that a version had in another registry. */
 export interface GivenNumbers {
   readonly id?: number | undefined
@@ -50,7 +62,7 @@ const ERASED_KEPT_MS = 10 * 60_000
 const IDENTIFIED_AT_ONCE = 16 * 1024
 
 export class SchemaVersions {
-  readonly #table: ClusterTable<StoredVersion>
+  readonly #table: VersionedTable<StoredVersion>
   readonly #clock: Clock
   /** By serial number; without the erased ones. */
   readonly #versions = new Map<number, SchemaVersion>()
@@ -65,7 +77,7 @@ export class SchemaVersions {
   #bytes = 0
 
   constructor(tables: ClusterTables, clock: Clock) {
-    this.#table = tables.table('schemas', readVersion)
+    this.#table = tables.versionedTable('schemas', readVersion)
     this.#clock = clock
     this.#share = new LoopShare(clock)
   }
@@ -137,33 +149,59 @@ export class SchemaVersions {
     }
   }
 
+  /** Resolves when this node also has every deletion of the subject's versions. */
+  async refresh(subject: string): Promise<void> {
+    await this.catchUp()
+    await Promise.all(this.#bySubject.get(subject)?.map(({ serial }) => this.#table.refresh(String(serial))) ?? [])
+  }
+
+  /** The id of an equal schema, or else the next one above `floor`. */
+  async idFor(source: SchemaSource, floor = 0): Promise<number> {
+    return (await this.findEqual(source, this.#versions.values()))?.id ?? Math.max(this.#idMax, floor) + 1
+  }
+
   /** Undefined when another version has taken `serial`, which was `nextSerial` when the caller began to look. Rejects with quotaExceeded. */
   async add(serial: number, subject: string, source: SchemaSource, given: GivenNumbers): Promise<SchemaVersion | undefined> {
-    const { type, schema, references } = source
-    if (this.#bytes + bytesOf(source) > TOTAL_BYTES_MAX)
+    const [id, version] = [given.id ?? (await this.idFor(source)), given.version ?? this.versionMaxOf(subject) + 1]
+    return (await this.addAll(serial, [{ ...source, subject, version, id, isDeleted: false }]))?.[0]
+  }
+
+  /** As `add`, for several versions at once. */
+  async addAll(serial: number, versions: readonly NumberedVersion[]): Promise<readonly SchemaVersion[] | undefined> {
+    if (versions.reduce((sum, version) => sum + bytesOf(version), this.#bytes) > TOTAL_BYTES_MAX)
       throw new PlatformError(ERROR_CODES.quotaExceeded, 'the total size limit for schemas is reached: delete some')
-    const id = given.id ?? (await this.findEqual(source, this.#versions.values()))?.id ?? this.#idMax + 1
-    const version = given.version ?? this.#versionMaxOf(subject) + 1
-    const entry = { subject, version, id, type, schema, ...(references.length > 0 && { references }), createdMs: this.#clock.realtime() }
-    if (!(await this.#table.add(String(serial), entry))) return undefined
+    const createdMs = this.#clock.realtime()
+    const entries = versions.map(({ subject, version, id, type, schema, references, isDeleted }, at): [string, StoredVersion] => [
+      String(serial + at),
+      { subject, version, id, type, schema, ...(references.length > 0 && { references }), createdMs, ...(isDeleted && { isDeleted }) },
+    ])
+    if (!(await this.#table.commitIf(new Map(entries.map(([key]) => [key, 0])), new Map(entries)))) {
+      await this.catchUp()
+      return undefined
+    }
     await this.#sweep()
-    return versionOf(serial, entry)
+    return entries.map(([key, entry]) => versionOf(Number(key), entry))
   }
 
-  /** Soft-deletes a version, which can still be found by its id. */
-  async delete({ serial }: SchemaVersion): Promise<void> {
-    const entry = this.#table.entries.get(String(serial))
-    if (entry !== undefined) await this.#table.put(String(serial), { ...entry, isDeleted: true })
-  }
-
-  async erase({ serial, subject, version, id, type, createdMs }: SchemaVersion): Promise<void> {
-    const erasedMs = this.#clock.realtime()
-    await this.#table.put(String(serial), { subject, version, id, type, schema: '', createdMs, isDeleted: true, erasedMs })
-    await this.#sweep()
+  /** A soft-deleted version can still be found by its id. `verify` sees the state that the write depends on, and may throw. */
+  async change({ serial, id }: SchemaVersion, how: 'delete' | 'restore' | 'erase', verify: () => void): Promise<void> {
+    const key = String(serial)
+    for (;;) {
+      await Promise.all([this.catchUp(), this.#table.refresh(key)])
+      verify()
+      const stored = this.#table.entries.get(key)
+      if (stored === undefined || stored.schema === '') return
+      const { isDeleted: _, ...live } = stored
+      const { subject, version, type, createdMs } = stored
+      const erased = { subject, version, id, type, schema: '', createdMs, erasedMs: this.#clock.realtime() }
+      const entry: StoredVersion = how === 'restore' ? live : { ...(how === 'erase' ? erased : live), isDeleted: true }
+      const expected = new Map([[key, this.#table.revisionOf(key)]]).set(String(this.nextSerial), 0)
+      if (await this.#table.commitIf(expected, new Map([[key, entry]]))) return how === 'erase' ? await this.#sweep() : undefined
+    }
   }
 
   /** Counts the erased versions too, but not those of an earlier subject of this name. */
-  #versionMaxOf(subject: string): number {
+  versionMaxOf(subject: string): number {
     const first = (this.#bySubject.get(subject) ?? []).reduce((lowest, { serial }) => Math.min(lowest, serial), Number.POSITIVE_INFINITY)
     let highest = 0
     for (const [key, entry] of this.#table.entries)
@@ -203,7 +241,8 @@ export class SchemaVersions {
     for (const [key, { subject, version, id = Number(key), schema, erasedMs = 0 }] of [...this.#table.entries]) {
       if (schema !== '' || erasedMs > beforeMs || Number(key) === this.#serialMax || id === this.#idMax) continue
       const newest = this.#bySubject.get(subject)?.[0]
-      if (newest === undefined || newest.serial > Number(key) || newest.version > version) await this.#table.remove(key)
+      if (newest === undefined || newest.serial > Number(key) || newest.version > version)
+        await this.#table.commitIf(new Map(), new Map([[key, undefined]]))
     }
   }
 }

@@ -1,47 +1,33 @@
 // SPDX-License-Identifier: Apache-2.0
-// Admin operations on connectors, routed to the node that runs each one.
+// The state of connectors and the actions on them, routed to the node that runs each one.
 
 import { LoopShare } from '#base/async/loop-share'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import { isJsonObject } from '#base/text/json'
-import type { Effect } from '#contract/change/effect'
-import { listNames } from '#contract/change/name-list'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
-import type { MirrorGateway } from '#contract/client/kafka-mirror'
-import type { QuotaGuard } from '#contract/client/quota-guard'
-import { roundRate } from '#contract/http/route'
+import { type Plan, roundRate } from '#contract/http/route'
 import type { RecordAuthor } from '#contract/record/record-author'
-import {
-  type ConnectorTable,
-  type Definition,
-  filtersOf,
-  isMirror,
-  mirrorSpecOf,
-  readDefinition,
-  secretsOf,
-} from '../definition/definition.ts'
-import { keepSecrets, withoutSecrets, withReferences } from '../definition/secrets.ts'
+import { type ConnectorTable, type Definition, filtersOf, readDefinition, secretsOf } from '../definition/definition.ts'
+import { withoutSecrets, withReferences } from '../definition/secrets.ts'
 import { isCovered } from '../link/cursor.ts'
-import { maskedKeysOf } from '../run/connector-entries.ts'
 import type { LastError } from '../run/connector-status.ts'
 import type { ConnectorStats } from '../run/connector-supervisor.ts'
 import type { Connectors, KnownConnector } from '../run/connectors.ts'
 import type { DeadLetter, DeadLetterPage, DeadLetterQuery } from '../run/dead-letter-reader.ts'
-import type { Edit } from '../run/hold/connector-holds.ts'
-import { backlogLoss, selectionOf } from '../run/hold/filter-change.ts'
+import { backlogLoss } from '../run/hold/filter-change.ts'
 import type { Totals } from '../run/progress-store.ts'
-import { KAFKA_MIRROR } from '../source/kafka-mirror/mirror-type.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import { settingEffects } from './connector-changes.ts'
+import { type NamedConnector, nest, refuseDefects } from './connector-editor.ts'
 import { DeadLetterCounts } from './dead-letter-counts.ts'
 import { type PreviewDeps, type PreviewedMessage, previewSample, previewStored } from './preview.ts'
-import { definitionHints } from './rule-hints.ts'
+import { definitionHints, HINTS_MAX, type PublishAdvice, topicHints } from './rule-hints.ts'
 
 export interface ConnectorState extends Totals {
   readonly name: string
   readonly type: string
+  readonly isPaused: boolean
   readonly state: 'running' | 'retrying' | 'blocked' | 'paused' | 'starting'
   readonly node?: number
   /** `atMs` is 0 where it is not known. */
@@ -54,12 +40,7 @@ export interface ConnectorState extends Totals {
   readonly settings: ConnectorTable
 }
 
-export interface ConnectorServiceDeps extends Pick<PreviewDeps, 'schemas' | 'searches'> {
-  readonly quota: QuotaGuard | undefined
-  readonly mirrors: () => MirrorGateway
-  /** Names the consumers that one would expect to get a local topic, and that do not. */
-  readonly publishAdviceOf: (topic: string) => readonly string[]
-}
+export type ConnectorServiceDeps = Pick<PreviewDeps, 'schemas' | 'searches'> & { readonly publishAdviceOf: PublishAdvice }
 
 /** The connector status that one node reports. */
 interface NodeConnectors {
@@ -85,8 +66,6 @@ interface Previewed<Result> {
   readonly hints: readonly string[]
 }
 
-const HINTS_MAX = 5
-const CONNECTORS_MAX = 1000
 /** Timeout for a node to scan a connector's dead letters. */
 const REPLAY_MS = 30_000
 
@@ -102,7 +81,6 @@ export class ConnectorService {
     this.#connectors = connectors
     this.#clock = clock
     this.#deadLetterCounts = new DeadLetterCounts(clock, connectors)
-    cluster.quota?.countStored('connectors', () => connectors.known.size)
     this.#nodes = nodes.share<ConnectorRequests>('connectors', {
       wake: async (name) => this.#connectors.supervisors.get(name)?.wake(),
       state: async () => this.#localState(),
@@ -110,27 +88,29 @@ export class ConnectorService {
     })
   }
 
-  async list(): Promise<{ readonly connectors: readonly ConnectorState[]; readonly missing: readonly number[] }> {
+  /** By default of all connectors. */
+  async list(
+    known: Iterable<readonly [string, KnownConnector]> = this.#connectors.known,
+  ): Promise<{ readonly connectors: readonly ConnectorState[]; readonly missing: readonly number[] }> {
     const { answers, missing } = await this.#nodes.all('state', [])
-    const { known } = this.#connectors
     const running = answers.flatMap(({ node, value }) => value.running.map(([name, stats]) => ({ name, node, figures: stats })))
     const problems = new Map(answers.flatMap(({ value }) => value.problems))
     const connectors = [...known]
       .sort(([a], [b]) => (a < b ? -1 : 1))
       .map(async ([name, { table, isPaused }]): Promise<ConnectorState> => {
         const type = String(table['type'])
-        const settings = withoutSecrets(table, secretsOf(type))
+        const item = { name, type, isPaused, settings: withoutSecrets(table, secretsOf(type)) }
         const [one, ...others] = running.filter((found) => found.name === name)
         if (one !== undefined && sourceTypeOf(type)?.isEverywhere !== true)
-          return { name, type, settings, ...runningState(one.figures, this.#clock), node: one.node }
+          return { ...item, ...runningState(one.figures, this.#clock), node: one.node }
         const totals = await this.#connectors.progress.totals(name)
         if (one !== undefined) {
           const rate = others.reduce((sum, { figures: stats }) => sum + stats.rate, one.figures.rate)
-          return { name, type, settings, ...runningState(one.figures, this.#clock), ...totals, rate }
+          return { ...item, ...runningState(one.figures, this.#clock), ...totals, rate }
         }
         const problem = this.#connectors.obstacle ?? problems.get(name)
         const state = isPaused ? 'paused' : problem === undefined ? 'starting' : 'blocked'
-        return { name, type, settings, ...totals, state, ...(problem !== undefined && { lastError: { message: problem, atMs: 0 } }) }
+        return { ...item, ...totals, state, ...(problem !== undefined && { lastError: { message: problem, atMs: 0 } }) }
       })
     const states = await Promise.all(connectors)
     const counts = await this.#deadLetterCounts.of(states.flatMap(({ name, deadLetters }) => (deadLetters > 0 ? name : [])))
@@ -138,93 +118,12 @@ export class ConnectorService {
     return { connectors: counted, missing }
   }
 
-  /** The stored table after `changes`, in which null removes a key and 'headers.accept' names one member. Undefined for an unknown name. */
-  withChanges(name: string, changes: ConnectorTable): ConnectorTable | undefined {
-    const before = this.#connectors.known.get(name)?.table
-    if (before === undefined) return undefined
-    const table = nest(changes, before)
-    const withoutRemoved = (members: ConnectorTable, prefix: string): ConnectorTable =>
-      Object.fromEntries(
-        Object.entries(members)
-          .filter(([key]) => changes[prefix + key] !== null)
-          .map(([key, value]) => [key, prefix === '' && isJsonObject(value) ? withoutRemoved(value, `${key}.`) : value]),
-      )
-    return withoutRemoved(table, '')
-  }
-
-  /** What `set` would do. Only a dry run waits for a mirror's source. Rejects with configInvalid. */
-  async effectsOfSet(name: string, given: ConnectorTable, isDryRun = false): Promise<readonly Effect[]> {
-    const { before, table, definition } = await this.#validate(name, given)
-    const notices = this.#hintsOf(definition, table, []).map((message): Effect => ({ kind: 'notice', message }))
-    if (isDryRun && isMirror(definition))
-      for (const effect of await this.#cluster.mirrors().inspect(mirrorSpecOf(definition)))
-        notices.push({ ...effect, message: definition.redact(effect.message) })
-    if (before === undefined) return notices
-    return [
-      ...notices,
-      ...(await this.#connectors.holds.effectsOfEdit(name, editOf(before, table))),
-      ...settingEffects(name, before.table, table),
-    ]
-  }
-
-  /** What `remove` would do. Undefined when the connector does not exist. */
-  async effectsOfRemoval(name: string): Promise<readonly Effect[] | undefined> {
-    const connector = this.#connectors.known.get(name)
-    rejectIfFileDefined(name, connector)
-    const stranded = connector?.table['type'] === KAFKA_MIRROR.type ? this.#cluster.mirrors().readOnlyTopicsOf(name) : []
-    if (stranded.length > 0)
-      return [
-        { kind: 'notice', message: `these topics stay read-only until the mirror '${name}' is created again: ${listNames(stranded)}` },
-      ]
-    return connector && (await this.#connectors.holds.effectsOfDeletion(name, filtersOf(connector.table)))
-  }
-
-  async #validate(name: string, given: ConnectorTable) {
-    const { known } = this.#connectors
-    const before = known.get(name)
-    rejectIfFileDefined(name, before)
-    if (before === undefined && known.size >= CONNECTORS_MAX)
-      throw new PlatformError(ERROR_CODES.quotaExceeded, `there are ${CONNECTORS_MAX} connectors already`)
-    const nested = nest(given)
-    const type = String(nested['type'])
-    const table = keepSecrets(nested, before?.table ?? {}, secretsOf(type))
-    const lost = before?.encrypted === undefined ? [] : maskedKeysOf(table)
-    if (lost.length > 0)
-      throw new PlatformError(ERROR_CODES.configInvalid, `${lost.join(', ')}: the secret cannot be decrypted; enter it again`)
-    const definition = await readDefinition(name, table, this.#connectors.secrets, new LoopShare(this.#clock))
-    if (isMirror(definition)) this.#cluster.mirrors().requireAvailable()
-    // Tools that apply an existing definition again keep working.
-    if (JSON.stringify(table) !== JSON.stringify(before?.table)) await this.#refuseDefects(definition)
-    await this.#connectors.checkHosts(table)
-    return { before, table, definition }
-  }
-
-  /** Creates or updates a connector. Rejects with configInvalid, conflict or quotaExceeded. */
-  async set(name: string, given: ConnectorTable): Promise<void> {
-    const { entries, holds } = this.#connectors
-    const { before, table, definition } = await this.#validate(name, given)
-    const { quota } = this.#cluster
-    const reservation = before === undefined ? await quota?.reserve('connectors') : undefined
-    if (quota !== undefined && reservation?.count === 0) throw new PlatformError(ERROR_CODES.quotaExceeded, quota.refuse('connectors'))
-    try {
-      if (before === undefined) await this.#connectors.begin(definition)
-      await holds.record(name, editOf(before, table))
-      await entries.put(name, { table, isPaused: before?.isPaused ?? false })
-      await this.#connectors.coverBirths()
-      if (before === undefined) await this.#connectors.announce(definition)
-    } finally {
-      reservation?.release()
-    }
-  }
-
-  /** Returns false when the connector does not exist. */
-  async setPaused(name: string, isPaused: boolean): Promise<boolean> {
-    const { entries, known } = this.#connectors
-    const entry = known.get(name)
-    if (entry === undefined) return false
-    if (entry.isPaused !== isPaused) await entries.put(name, { ...entries.entries.get(name), isPaused })
+  /** Resuming a connector that is not paused makes it retry now. */
+  async setPaused(connector: NamedConnector, isPaused: boolean): Promise<void> {
+    const { name, isFileDefined } = connector
+    if (connector.isPaused !== isPaused)
+      await this.#connectors.entries.update(name, (entry) => (entry !== undefined || isFileDefined ? { ...entry, isPaused } : undefined))
     else if (!isPaused) await this.#nodes.all('wake', [name])
-    return true
   }
 
   /** The newest first. Undefined when there is no such connector. */
@@ -242,26 +141,12 @@ export class ConnectorService {
     throw new PlatformError(ERROR_CODES.notReady, `'${name}' does not run: resume it, and try again`)
   }
 
-  /** What `purge` would do. Undefined when the connector does not exist. */
-  async effectsOfPurge(name: string): Promise<readonly Effect[] | undefined> {
-    const { known, holds } = this.#connectors
-    const table = known.get(name)?.table
-    return table && [backlogLoss(name, filtersOf(table), await holds.estimate(name, filtersOf(table)))]
-  }
-
-  /** Returns false when the connector does not exist. */
-  async purge(name: string): Promise<boolean> {
-    const table = this.#connectors.known.get(name)?.table
-    if (table !== undefined) await this.#connectors.purge(name, table)
-    return table !== undefined
-  }
-
-  async remove(name: string): Promise<boolean> {
-    const { entries, known } = this.#connectors
-    rejectIfFileDefined(name, known.get(name))
-    const isRemoved = await entries.remove(name)
-    if (isRemoved) await this.#connectors.forget(name)
-    return isRemoved
+  planPurge({ name, table }: NamedConnector): Plan<void> {
+    const filters = filtersOf(table)
+    return {
+      effects: async () => [backlogLoss(name, filters, await this.#connectors.holds.estimate(name, filters))],
+      commit: () => this.#connectors.purge(name, table),
+    }
   }
 
   /** What the sink would be sent for each output of a message. Secrets are left out, as they are by `previewStored`. */
@@ -293,7 +178,7 @@ export class ConnectorService {
     const { secrets } = this.#connectors
     const share = new LoopShare(this.#clock)
     const definition = await readDefinition(name ?? 'preview', table, secrets, share)
-    await this.#refuseDefects(definition)
+    await refuseDefects(definition, this.#cluster.schemas)
     const hints = new Set(definitionHints(definition, author))
     const warn = (hint: string): void => void (hints.size < HINTS_MAX && hints.add(definition.redact(hint)))
     const results = (await withReferences(
@@ -302,7 +187,8 @@ export class ConnectorService {
       secrets,
     )) as readonly Result[]
     const editHints = name === undefined ? [] : this.#editHints(name, table)
-    return { results, hints: [...this.#hintsOf(definition, table, results.flatMap(outputsOf)), ...hints, ...editHints] }
+    const advice = topicHints(definition, [table, ...results.flatMap(outputsOf)], this.#cluster.publishAdviceOf)
+    return { results, hints: [...advice, ...hints, ...editHints] }
   }
 
   /** What saving `table` as the named connector would do, other than changing its outputs. */
@@ -314,21 +200,6 @@ export class ConnectorService {
     return [...holds.effectsOfRemoving(name, removed), ...settingEffects(name, before, table)].map(({ message }) => `if saved, ${message}`)
   }
 
-  /** Advice on the local topics of the outputs. A constant `topic` counts even if there is no output. */
-  #hintsOf(definition: Definition, table: ConnectorTable, outputs: readonly unknown[]): readonly string[] {
-    if (definition.source === undefined && definition.sink?.isLocal !== true) return []
-    const { publishAdviceOf } = this.#cluster
-    const topics = [table, ...outputs].filter(isJsonObject).flatMap(({ topic }) => (typeof topic === 'string' ? topic : []))
-    const notices = definition.source?.notices?.(definition.settings, definition.filters, publishAdviceOf) ?? []
-    return [...new Set([...notices, ...[...new Set(topics)].flatMap(publishAdviceOf)])].slice(0, HINTS_MAX)
-  }
-
-  async #refuseDefects({ defects, decode }: Definition): Promise<void> {
-    const missing = decode === undefined ? undefined : await this.#cluster.schemas.problemWith(decode)
-    const problems = missing === undefined ? defects : [...defects, `decode: ${missing}`]
-    if (problems.length > 0) throw new PlatformError(ERROR_CODES.configInvalid, problems.join('; '))
-  }
-
   #localState(): NodeConnectors {
     const keepers = [...this.#connectors.supervisors]
     return {
@@ -338,18 +209,7 @@ export class ConnectorService {
   }
 }
 
-const editOf = (before: KnownConnector | undefined, table: ConnectorTable): Edit => ({
-  origin: 'api',
-  before: before === undefined ? { filters: [] } : selectionOf(before.table),
-  after: selectionOf(table),
-})
-
 const pairOf = <T>(name: string, value: T | undefined): readonly (readonly [string, T])[] => (value === undefined ? [] : [[name, value]])
-
-function rejectIfFileDefined(name: string, connector: KnownConnector | undefined): void {
-  if (connector?.isFileDefined === true)
-    throw new PlatformError(ERROR_CODES.invalid, `'${name}' is in the configuration file of the nodes: change it there, and reload them`)
-}
 
 function runningState(stats: ConnectorStats, clock: Clock): Pick<ConnectorState, 'state' | 'lastError' | 'lag' | 'rate' | keyof Totals> {
   const { trouble, lastError, buffered, unread, oldestMs, rate, totals } = stats
@@ -361,15 +221,4 @@ function runningState(stats: ConnectorStats, clock: Clock): Pick<ConnectorState,
     rate: roundRate(rate),
     ...totals,
   }
-}
-
-/** Expands dotted keys: 'headers.accept' = … becomes headers = { accept = … }. The keys are added to those of `base`. */
-function nest(table: ConnectorTable, base: ConnectorTable = {}): ConnectorTable {
-  const nested: Record<string, unknown> = { ...base }
-  for (const [name, value] of Object.entries(table)) {
-    const [first = '', ...rest] = name.split('.')
-    if (rest.length === 0) nested[name] = value
-    else nested[first] = { ...(nested[first] as object | undefined), [rest.join('.')]: value }
-  }
-  return nested
 }

@@ -1,64 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
-// Connector routes. Creating a connector needs the admin role, because it can read any topic and reach any host that the node can.
+// Serves connectors, with their actions and the preview of their outputs.
 import * as z from 'zod'
-import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { type ApiRoute, JSON_VALUE, MISSING_NODES, missingIn, TIME, tenantRoute, withField } from '#contract/http/route'
-import type { ConnectorTable } from '../definition/definition.ts'
-import { NAME } from './connector-name.ts'
+import { type ApiRoute, firstOf, JSON_VALUE, missingIn, plannedRoute, route, TIME, tenantRoute, withField } from '#contract/http/route'
+import { CONNECTORS } from '#contract/resource/connectors'
+import { notFound, resourceRoutes, shownSchemaOf } from '#contract/resource/resource-routes'
+import { type ConnectorEditor, itemOf, type NamedConnector, withChanges } from './connector-editor.ts'
 import type { ConnectorService, ConnectorState } from './connector-service.ts'
 import { deadLetterRoutes } from './dead-letters-admin.ts'
 import type { PreviewedMessage } from './preview.ts'
 
-const SETTINGS = z
-  .record(z.string(), JSON_VALUE)
-  .describe('Keys and values of a [[connector]] table: {"type": "http", "filter": "plant/#", "url": "https://example.org/in"}.')
-  .meta({ examples: [{ type: 'file', filter: 'plant/#', file: 'plant.jsonl' }] })
-
-const CONNECTOR = z
-  .object({
-    name: NAME,
-    type: z.string(),
-    state: z
-      .enum(['running', 'retrying', 'blocked', 'paused', 'starting'])
-      .describe('retrying: the remote system is unavailable. blocked: the configuration must be fixed. Nothing is lost meanwhile.'),
-    node: z.number().int().optional().describe('Where it runs.'),
-    lastError: z.object({ message: z.string(), at: TIME.optional() }).optional(),
-    lag: z
-      .object({
-        records: z
-          .number()
-          .int()
-          .describe('Backlog in messages, including other topics in the same logs and records behind an open Kafka transaction.'),
-        seconds: z.number().describe('Age of the oldest buffered message, or time spent waiting for an open Kafka transaction.'),
-      })
-      .optional(),
-    rate: z.number().optional().describe('Messages forwarded in the last second.'),
-    written: z.number().int().describe('Messages forwarded so far.'),
-    deadLetters: z.number().int().describe('Messages that the sink has refused so far, including replayed ones.'),
-    waitingDeadLetters: z.number().int().optional().describe('Dead letters that can be replayed, up to 100,000. Absent while unknown.'),
-    lost: z
-      .number()
-      .int()
-      .describe(
-        'Messages that retention removed before they could be forwarded, that were given up with their filter, or that a source could not store.',
-      ),
-    inputs: z
-      .object({
-        forwarded: z.number().int().describe('All outputs were written.'),
-        filtered: z.number().int().describe('`where` or `each` left no output, or the message had expired or would have looped.'),
-        deadLettered: z.number().int().describe('The input or one of its outputs became a dead letter.'),
-      })
-      .optional()
-      .describe('The finished inputs by outcome, without replays. Absent for bridges and links.'),
-    whereErrors: z.number().int().optional().describe('Failed evaluations of `where`. See `lastError`.'),
-    settings: SETTINGS.describe('As it was created. Secrets are left out.'),
-  })
-  .meta({ id: 'Connector' })
-
 const PREVIEW = z.strictObject({
-  settings: SETTINGS,
+  settings: CONNECTORS.settings.settings,
   name: z
     .string()
     .min(1)
@@ -82,138 +36,79 @@ const PREVIEWED_MESSAGE = z.object({
   reason: z.string().optional().describe('Why the message would become a dead letter.'),
 })
 
-const BY_NAME = { tag: 'Connectors', params: z.object({ name: NAME }), failures: [ERROR_CODES.notFound] } as const
+const ACTION = {
+  tag: CONNECTORS.tag,
+  tenancy: 'per-tenant',
+  role: 'operator',
+  params: z.object(CONNECTORS.key),
+  failures: [ERROR_CODES.notFound],
+} as const
 
-export function connectorRoutes(service: ConnectorService): readonly ApiRoute[] {
-  const found = async (name: string): Promise<z.input<typeof CONNECTOR>> => {
-    const { connectors } = await service.list()
-    const connector = connectors.find((one) => one.name === name)
-    if (connector === undefined) throw unknown(name)
-    return toResponse(connector)
+const inSettings = <T>(part: () => Promise<T>): Promise<T> => withField('body.settings', part)
+
+export function connectorRoutes(service: ConnectorService, editor: ConnectorEditor): readonly ApiRoute[] {
+  const existing = async (name: string): Promise<NamedConnector> => {
+    const connector = await editor.find(name)
+    if (connector === undefined) throw notFound(CONNECTORS, { name })
+    return connector
   }
-  const change = (verb: 'pause' | 'resume', summary: string): ApiRoute =>
-    tenantRoute(
-      { ...BY_NAME, method: 'post', path: `/connectors/{name}/${verb}`, summary, role: 'operator', risk: 'none', reply: CONNECTOR },
+  const show = async (connector: NamedConnector) =>
+    toResponse((await service.list([[connector.name, connector]])).connectors[0] as ConnectorState)
+  const pausing = (verb: 'pause' | 'resume', summary: string): ApiRoute =>
+    route(
+      {
+        ...ACTION,
+        method: 'post',
+        path: `/connectors/{name}/${verb}`,
+        summary,
+        risk: 'none',
+        audit: 'repair',
+        reply: shownSchemaOf(CONNECTORS),
+      },
       async ({ params: { name } }) => {
-        if (!(await service.setPaused(name, verb === 'pause'))) throw unknown(name)
-        return await found(name)
+        await service.setPaused(await existing(name), verb === 'pause')
+        return await show(await existing(name))
       },
     )
   return [
-    tenantRoute(
-      {
-        method: 'get',
-        path: '/connectors',
-        tag: 'Connectors',
-        summary: 'List connectors with their state and progress',
-        role: 'viewer',
-        reply: z.object({ data: z.array(CONNECTOR), meta: z.object(MISSING_NODES) }),
-      },
-      async () => {
+    ...resourceRoutes<typeof CONNECTORS, NamedConnector>(CONNECTORS, {
+      all: () => editor.all(),
+      find: ({ name }) => editor.find(name),
+      itemOf,
+      show,
+      list: async ({ limit }) => {
         const { connectors, missing } = await service.list()
-        return { data: connectors.map(toResponse), meta: missingIn(missing) }
+        const { data, meta } = firstOf(connectors, limit, toResponse)
+        return { data, meta: { ...meta, ...missingIn(missing) } }
       },
-    ),
-    tenantRoute(
-      { ...BY_NAME, method: 'get', path: '/connectors/{name}', summary: 'Show a connector', role: 'viewer', reply: CONNECTOR },
-      ({ params: { name } }) => found(name),
-    ),
-    tenantRoute(
+      check: (item, { current, tenant }) => inSettings(() => editor.check(item, current, tenant)),
+      merge: ({ name, settings = {} }, current) => ({
+        name,
+        isPaused: current?.isPaused ?? false,
+        settings: withChanges(current?.table ?? {}, settings),
+      }),
+      plan: async (item, current) => {
+        const { effects, commit } = await inSettings(() => editor.plan(item, current))
+        return { effects: (context) => inSettings(async () => await effects(context)), commit: (guard) => inSettings(() => commit(guard)) }
+      },
+      planDeletion: (current) => editor.planDeletion(current),
+    }),
+    pausing('pause', 'Pause a connector; messages wait for it in the logs'),
+    pausing('resume', 'Resume a connector, or retry immediately'),
+    plannedRoute(
       {
-        method: 'put',
-        path: '/connectors/{name}',
-        tag: 'Connectors',
-        params: z.object({ name: NAME }),
-        summary: 'Create or change a connector; it keeps its offsets',
-        role: 'admin',
-        body: z.strictObject({ settings: SETTINGS }),
-        failures: [ERROR_CODES.conflict],
+        ...ACTION,
+        method: 'delete',
+        path: '/connectors/{name}/backlog',
+        summary: 'Discard the messages that a connector has not forwarded',
         risk: 'data-loss',
-        preview: ({ params: { name }, body: { settings }, isDryRun }) =>
-          withField('body.settings', () => service.effectsOfSet(name, settings, isDryRun)),
-        reply: CONNECTOR,
       },
-      async ({ params: { name }, body: { settings } }) => {
-        await withField('body.settings', () => service.set(name, settings))
-        return await found(name)
-      },
+      async ({ params: { name } }) => service.planPurge(await existing(name)),
     ),
-    updateRoute(service, found),
-    change('pause', 'Pause a connector; messages wait for it in the logs'),
-    change('resume', 'Resume a connector, or retry immediately'),
-    deleteRoute(service),
-    purgeRoute(service),
     previewRoute(service),
     ...deadLetterRoutes(service),
   ]
 }
-
-const purgeRoute = (service: ConnectorService): ApiRoute =>
-  tenantRoute(
-    {
-      ...BY_NAME,
-      method: 'delete',
-      path: '/connectors/{name}/backlog',
-      summary: 'Discard the messages that a connector has not forwarded',
-      role: 'operator',
-      risk: 'data-loss',
-      preview: async ({ params: { name } }) => {
-        const effects = await service.effectsOfPurge(name)
-        if (effects === undefined) throw unknown(name)
-        return effects
-      },
-    },
-    async ({ params: { name } }) => {
-      if (!(await service.purge(name))) throw unknown(name)
-    },
-  )
-
-function updateRoute(service: ConnectorService, found: (name: string) => Promise<z.input<typeof CONNECTOR>>): ApiRoute {
-  const changed = (name: string, changes: ConnectorTable): ConnectorTable => {
-    const table = service.withChanges(name, changes)
-    if (table === undefined) throw unknown(name)
-    return table
-  }
-  return tenantRoute(
-    {
-      ...BY_NAME,
-      method: 'patch',
-      path: '/connectors/{name}',
-      summary: 'Change some settings of a connector; null removes one',
-      role: 'admin',
-      body: z.strictObject({ settings: SETTINGS.meta({ examples: [{ filter: 'plant/+' }] }) }),
-      failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
-      risk: 'data-loss',
-      preview: ({ params: { name }, body, isDryRun }) =>
-        withField('body.settings', () => service.effectsOfSet(name, changed(name, body.settings), isDryRun)),
-      reply: CONNECTOR,
-    },
-    async ({ params: { name }, body }) => {
-      await withField('body.settings', () => service.set(name, changed(name, body.settings)))
-      return await found(name)
-    },
-  )
-}
-
-const deleteRoute = (service: ConnectorService): ApiRoute =>
-  tenantRoute(
-    {
-      ...BY_NAME,
-      method: 'delete',
-      path: '/connectors/{name}',
-      summary: 'Delete a connector',
-      role: 'admin',
-      risk: 'data-loss',
-      preview: async ({ params: { name } }) => {
-        const effects = await service.effectsOfRemoval(name)
-        if (effects === undefined) throw unknown(name)
-        return effects
-      },
-    },
-    async ({ params: { name } }) => {
-      if (!(await service.remove(name))) throw unknown(name)
-    },
-  )
 
 const previewRoute = (service: ConnectorService): ApiRoute =>
   tenantRoute(
@@ -226,6 +121,7 @@ const previewRoute = (service: ConnectorService): ApiRoute =>
       role: 'admin',
       body: PREVIEW,
       risk: 'none',
+      audit: 'event',
       reply: z.object({
         isCarried: z.boolean().describe('Whether the connector would forward the message.'),
         result: JSON_VALUE.optional().describe('What the sink would be sent; with `each`, for the first output.'),
@@ -237,10 +133,10 @@ const previewRoute = (service: ConnectorService): ApiRoute =>
     },
     async ({ body: { settings, topic, payload, last, ...options } }) => {
       if (last !== undefined) {
-        const { results, hints } = await withField('body.settings', () => service.previewStored(settings, last, options))
+        const { results, hints } = await inSettings(() => service.previewStored(settings, last, options))
         return { ...storedPreviewOf(results), ...(hints.length > 0 && { hints }) }
       }
-      const { results, hints } = await withField('body.settings', () => service.preview(settings, topic, Buffer.from(payload), options))
+      const { results, hints } = await inSettings(() => service.preview(settings, topic, Buffer.from(payload), options))
       const outputs = results.filter((result) => result !== undefined) as z.input<typeof JSON_VALUE>[]
       return {
         isCarried: results.length > 0,
@@ -262,12 +158,7 @@ function storedPreviewOf(previewed: readonly PreviewedMessage[]) {
   return { isCarried: counts.matched > 0, counts, messages }
 }
 
-const unknown = (name: string): PlatformError => new PlatformError(ERROR_CODES.notFound, `there is no connector '${name}'`)
-
-function toResponse({ lastError, settings, ...state }: ConnectorState): z.input<typeof CONNECTOR> {
-  return {
-    ...state,
-    ...(lastError && { lastError: { message: lastError.message, ...(lastError.atMs > 0 && { at: formatRfc3339(lastError.atMs) }) } }),
-    settings: settings as z.input<typeof SETTINGS>,
-  }
-}
+const toResponse = ({ lastError, ...state }: ConnectorState) => ({
+  ...state,
+  ...(lastError && { lastError: { message: lastError.message, ...(lastError.atMs > 0 && { at: formatRfc3339(lastError.atMs) }) } }),
+})

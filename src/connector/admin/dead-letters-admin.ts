@@ -6,8 +6,8 @@ import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { decodeUtf8Start } from '#base/text/utf8'
 import { type ApiRoute, PAGE_QUERY, pageOf, TIME, tenantRoute } from '#contract/http/route'
+import { CONNECTORS } from '#contract/resource/connectors'
 import type { DeadLetter, DeadLetterPage, DeadLetterQuery } from '../run/dead-letter-reader.ts'
-import { NAME } from './connector-name.ts'
 
 /** Listed payloads are truncated to this size. */
 const SHOWN_BYTES_MAX = 4096
@@ -46,7 +46,7 @@ interface DeadLetterOwner {
   readonly name: z.ZodType<string, string>
 }
 
-const CONNECTOR: DeadLetterOwner = { noun: 'connector', tag: 'Connectors', path: '/connectors/{name}', name: NAME }
+const CONNECTOR: DeadLetterOwner = { noun: 'connector', tag: 'Connectors', path: '/connectors/{name}', name: CONNECTORS.key.name }
 
 export const deadLetterRoutes = (service: DeadLetterService, owner = CONNECTOR): readonly ApiRoute[] => {
   const common = { tag: owner.tag, params: z.object({ name: owner.name }) } as const

@@ -4,8 +4,8 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
-import type { Effect } from '#contract/change/effect'
 import type { ClusterQueries, ClusterQueryClient } from '#contract/client/cluster/cluster-queries'
+import type { Plan } from '#contract/http/route'
 import { withoutSecrets } from '../definition/secrets.ts'
 import type { Sites } from '../hub/sites.ts'
 import type { SenderReport } from '../link/frames.ts'
@@ -112,15 +112,15 @@ export class LinkService {
   }
 
   /** Undefined if there is no such site. */
-  async effectsOfRemoval(site: string): Promise<readonly Effect[] | undefined> {
+  async planRemoval(site: string): Promise<Plan<void> | undefined> {
     const { entries } = this.#sites
     await entries.refresh(site)
     const entry = entries.entries.get(site)
-    return entry && (await this.#connectors.holds.effectsOfDeletion(connectorNameOf(site), filtersIn(entry.down)))
-  }
-
-  removeSite(site: string): Promise<boolean> {
-    return this.#sites.remove(site)
+    if (entry === undefined) return undefined
+    return {
+      effects: () => this.#connectors.holds.effectsOfDeletion(connectorNameOf(site), filtersIn(entry.down)),
+      commit: async () => void (await this.#sites.remove(site)),
+    }
   }
 
   /** The messages that a site has refused, newest first. Undefined if there is no such site. */

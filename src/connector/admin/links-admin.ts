@@ -4,7 +4,7 @@ import * as z from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
-import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, TIME, tenantRoute } from '#contract/http/route'
+import { type ApiRoute, missingIn, PAGE_QUERY, pageOf, plannedRoute, TIME, tenantRoute } from '#contract/http/route'
 import { deadLetterRoutes } from './dead-letters-admin.ts'
 import type { DirectionStatus, LinkService, LinkStatus } from './link-service.ts'
 
@@ -51,8 +51,9 @@ export const linkRoutes = (service: LinkService): readonly ApiRoute[] => [
       return { data: links.map(toResponse), meta: { total, next, ...missingIn(missing) } }
     },
   ),
-  tenantRoute(
+  plannedRoute(
     {
+      tenancy: 'per-tenant',
       method: 'delete',
       path: '/links/sites/{name}',
       tag: 'Links',
@@ -61,20 +62,15 @@ export const linkRoutes = (service: LinkService): readonly ApiRoute[] => [
       params: z.object({ name: SITE_NAME }),
       failures: [ERROR_CODES.notFound],
       risk: 'data-loss',
-      preview: async ({ params: { name } }) => {
-        const effects = await service.effectsOfRemoval(name)
-        if (effects === undefined) throw unknown(name)
-        return effects
-      },
     },
     async ({ params: { name } }) => {
-      if (!(await service.removeSite(name))) throw unknown(name)
+      const plan = await service.planRemoval(name)
+      if (plan === undefined) throw new PlatformError(ERROR_CODES.notFound, `there is no site '${name}'`)
+      return plan
     },
   ),
   ...deadLetterRoutes(service, { noun: 'site', tag: 'Links', path: '/links/sites/{name}', name: SITE_NAME }),
 ]
-
-const unknown = (name: string): PlatformError => new PlatformError(ERROR_CODES.notFound, `there is no site '${name}'`)
 
 const timeOf = (ms = 0): string | undefined => (ms === 0 ? undefined : formatRfc3339(ms))
 

@@ -5,7 +5,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Effect } from '#contract/change/effect'
 import { GROUP_STATES, PARTITION_STATES, type Promotion } from '#contract/client/kafka-mirror'
 import { type ApiRoute, tenantRoute } from '#contract/http/route'
-import { NAME } from './connector-name.ts'
+import { CONNECTORS } from '#contract/resource/connectors'
 import type { MirrorService } from './mirror-service.ts'
 
 const OFFSETS = z.number().int().optional()
@@ -36,7 +36,7 @@ const GROUP = z
 
 const BY_NAME = {
   tag: 'Connectors',
-  params: z.object({ name: NAME }),
+  params: z.object(CONNECTORS.key),
   failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],
 } as const
 

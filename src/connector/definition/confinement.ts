@@ -26,8 +26,8 @@ const URL_PARAMETERS: ReadonlyMap<unknown, readonly string[]> = new Map([
   ['mongodb', ['appName', 'authSource', 'replicaSet', 'retryWrites', 'ssl', 'tls', 'w']],
 ])
 
-/** Throws configInvalid with every reason. `table` has not been validated yet. */
-export function checkConfinement(table: Table, allowed: AllowedHosts): void {
+/** Throws configInvalid with every reason. `table` has not been validated yet. Without `allowed`, the hosts are not checked. */
+export function checkConfinement(table: Table, allowed: AllowedHosts | undefined): void {
   const problems = [
     ...(sinkTypeOf(String(table['type']))?.writesFiles === true ? ["type: a tenant's connector cannot write the node's files"] : []),
     ...(table['web_identity_token_file'] === undefined
@@ -41,7 +41,7 @@ export function checkConfinement(table: Table, allowed: AllowedHosts): void {
   ]
   if (problems.length === 0) problems.push(...urlProblems(table).map((problem) => `url: ${problem}`))
   for (const [key, endpoint] of problems.length === 0 ? endpointsIn(table) : []) {
-    const reason = allowed.refusalOf(endpoint)
+    const reason = allowed?.refusalOf(endpoint)
     if (reason !== undefined) problems.push(`${key}: ${reason}`)
   }
   if (problems.length > 0) throw new PlatformError(ERROR_CODES.configInvalid, problems.join('; '))

@@ -96,9 +96,9 @@ export function keepSecrets(table: Table, before: Table, secretKeys: readonly st
     return JSON.stringify(value) === JSON.stringify(shown) ? stored : value
   }
   const restored = restore(table, withoutSecrets(before, secretKeys), before) as Table
-  const masked = ['url', ...secretKeys].find((key) =>
-    stringsIn(restored[key]).some((text) => (key === 'url' ? text.includes(MASK) : text === MASK)),
-  )
+  const isMasked = (key: string, text: string): boolean =>
+    key === 'url' ? text.includes(MASK) : secretKeys.includes(key) ? text === MASK : text.includes(`:${MASK}@`)
+  const masked = Object.keys(restored).find((key) => stringsIn(restored[key]).some((text) => isMasked(key, text)))
   if (masked !== undefined) throw invalid(`${masked}: "${MASK}" stands for a hidden secret; enter the secret again, or a reference to it`)
   return restored
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Topic settings stored in the cluster and editable at run time. They take precedence over [[topic]] tables in the file.
+import { KV_LIMITS } from './kv-client.ts'
 
 /** A [[topic]] table in file syntax: `{ filter: 'a/#', storage: 'segment', max_age: '1h' }`. */
 export interface TopicTable {
@@ -15,6 +16,15 @@ export interface TopicEntry {
   readonly table: TopicTable
 }
 
+/** Undefined stands for no entry. */
+export interface EntryReplacement {
+  readonly name: string
+  readonly previous?: TopicEntry | undefined
+  readonly entry?: TopicEntry | undefined
+}
+
+/** Each takes a compare and a write in the transaction. */
+export const REPLACEMENTS_MAX = KV_LIMITS.transactionPartsMax / 2
 export const TOPIC_ENTRIES_MAX = 1000
 export const TOPIC_ENTRY_NAME_LENGTH_MAX = 128
 
@@ -29,10 +39,10 @@ export interface TopicSettingsClient {
   /** Throws configInvalid listing all errors, or quotaExceeded, unless `entry` can be stored beside the others of `entries`. */
   check(entry: TopicEntry, entries: readonly TopicEntry[]): void
   /**
-   * Stores a checked entry, or removes it if undefined. Resolves once applied locally, or with false if the stored entry is no longer
-   * `previous`. Rejects like MetaClient.
+   * Stores up to REPLACEMENTS_MAX checked entries at once. Resolves once applied locally, or with false if a stored entry is no longer `previous`.
+   * Rejects like MetaClient.
    */
-  replace(name: string, previous: TopicEntry | undefined, entry: TopicEntry | undefined): Promise<boolean>
+  replace(replacements: readonly EntryReplacement[]): Promise<boolean>
   /** In match order. */
   list(): Promise<readonly TopicEntry[]>
   /** Reports all entries in match order, now and after every change. Resolves after the first report. */

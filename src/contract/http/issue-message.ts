@@ -37,7 +37,8 @@ function defaultMessage(issue: RawIssue): string | undefined {
     case 'too_big':
       return boundMessage(issue.exact ? 'exactly' : issue.inclusive === false ? 'less than' : 'at most', issue.maximum, issue.origin)
     case 'invalid_format':
-      if (issue.format === 'regex') return `expected a string that matches ${issue.pattern}`
+      // Every pattern in a request has words of its own, so this only keeps a forgotten one from being shown.
+      if (issue.format === 'regex') return 'is not in the expected format'
       return issue.format in FORMAT_NAMES ? `expected ${FORMAT_NAMES[issue.format]}` : undefined
     case 'unrecognized_keys':
       return `there is no such key: ${issue.keys.map(quoted).join(', ')}`

@@ -3,6 +3,7 @@
 import { ACL_RULES } from './acl-rules.ts'
 import { BINDINGS } from './amqp-bindings.ts'
 import { BANS } from './bans.ts'
+import { CONNECTORS } from './connectors.ts'
 import { EXCHANGES } from './exchanges.ts'
 import { KAFKA_ACLS } from './kafka-acls.ts'
 import { KAFKA_GROUP_SETTINGS } from './kafka-group-settings.ts'
@@ -14,7 +15,9 @@ import { QUEUES } from './queues.ts'
 import type { Resource } from './resource.ts'
 import { ROCKETMQ_GROUPS } from './rocketmq-groups.ts'
 import { RUNTIME_SETTINGS } from './runtime-settings.ts'
+import { SCHEMA_REGISTRY, SCHEMAS } from './schemas.ts'
 import { TENANTS } from './tenants.ts'
+import { TOPIC_SETTINGS } from './topic-settings.ts'
 import { ANONYMOUS_ACCESS, USERS } from './users.ts'
 import { VHOSTS } from './vhosts.ts'
 import { KAFKA_VIEWS, ROCKETMQ_TOPICS } from './views.ts'
@@ -25,6 +28,9 @@ export const RESOURCES: readonly Resource[] = [
   TENANTS,
 
   // Schemas and topics
+  SCHEMA_REGISTRY,
+  SCHEMAS,
+  TOPIC_SETTINGS,
 
   // Kafka and RocketMQ
   KAFKA_TOPICS,
@@ -52,4 +58,5 @@ export const RESOURCES: readonly Resource[] = [
   ANONYMOUS_ACCESS,
 
   // Connectors
+  CONNECTORS,
 ]

@@ -237,8 +237,12 @@ function weakenings(filter: string, was: ResolvedTopic, is: ResolvedTopic, isClu
     ),
     ...ends('fewer-copies', 'only one copy of each message is kept', (one) => one.redundancy().copies !== 1),
   ]
+  const [schema, successor] = [was.own('schema'), is.own('schema')]
   return [
-    ...ends('validation-ends', `payloads no longer have to match the schema '${was.own('schema')}'`, validates),
+    ...(schema !== undefined && successor !== undefined && schema !== successor
+      ? [about(filter, 'validation-ends', `the schema '${successor}' replaces the schema '${schema}'`)]
+      : []),
+    ...ends('validation-ends', `payloads no longer have to match the schema '${schema}'`, validates),
     ...ends('data-loss', 'new messages are no longer stored on disk', (one) => stores(one, 1)),
     ...(stores(is, 1) ? ends('data-loss', 'new QoS 0 messages are no longer stored', (one) => stores(one, 0)) : []),
     ...(isCluster ? fewerCopies : []),

@@ -67,10 +67,9 @@ export class TopicHolds implements ChangeHolder {
     for (const change of changed) requireUntouched(change, current)
     // Removals come first, because they may free the filter of an entry that returns.
     for (const change of changed.toSorted((a, b) => Number(a.before !== undefined) - Number(b.before !== undefined)))
-      await this.#editor.apply(change.name, (entries) => {
-        requireUntouched(change, entries)
-        return change.before
-      })
+      await this.#editor.apply([
+        { name: change.name, entry: change.before, guard: (stored) => requireUntouched(change, stored ? [stored] : []) },
+      ])
     const lines = linesToRestore(hold.before.file, hold.after.file)
     return lines === '' ? { kind: 'restored' } : { kind: 'edit-file', lines }
   }

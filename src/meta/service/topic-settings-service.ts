@@ -16,6 +16,7 @@ import type { Logger } from '#base/port/logger'
 import { parseJson } from '#base/text/json'
 import type { KvClient, KvItem, KvRevision, KvSpan, KvWatch } from '#contract/client/kv-client'
 import {
+  type EntryReplacement,
   inMatchOrder,
   TOPIC_ENTRIES_MAX,
   TOPIC_ENTRY_NAME_LENGTH_MAX,
@@ -67,14 +68,14 @@ export class TopicSettingsService implements TopicSettingsClient {
       throw new PlatformError(ERROR_CODES.quotaExceeded, `the limit of ${TOPIC_ENTRIES_MAX} topic settings is reached; remove one first`)
   }
 
-  async replace(name: string, previous: TopicEntry | undefined, entry: TopicEntry | undefined): Promise<boolean> {
-    const key = keyOf(name)
-    const { item } = await this.#kv.get(key)
-    if (!isSame(item && this.#decode(item), previous)) return false
-    const value = entry && encode(entry)
+  async replace(replacements: readonly EntryReplacement[]): Promise<boolean> {
+    const rows = await Promise.all(
+      replacements.map(async ({ name, ...change }) => ({ ...change, key: keyOf(name), item: (await this.#kv.get(keyOf(name))).item })),
+    )
+    if (!rows.every(({ item, previous }) => isSame(item && this.#decode(item), previous))) return false
     const { succeeded } = await this.#kv.transaction({
-      compares: [{ kind: 'revision', key, revision: item?.modRevision ?? 0 }],
-      success: [value === undefined ? { kind: 'delete', key } : { kind: 'put', key, value }],
+      compares: rows.map(({ key, item }) => ({ kind: 'revision', key, revision: item?.modRevision ?? 0 })),
+      success: rows.map(({ key, entry }) => (entry === undefined ? { kind: 'delete', key } : { kind: 'put', key, value: encode(entry) })),
       failure: [],
     })
     if (succeeded) await this.#notify()
@@ -142,7 +143,7 @@ export class TopicSettingsService implements TopicSettingsClient {
     let seen = revision
     while (!this.#stopped) {
       try {
-        this.#watch = this.#kv.watch({ ...SPAN, fromRevision: seen + 1, skipsProgress: true })
+        this.#watch = this.#kv.watch({ ...SPAN, fromRevision: seen + 1 })
         for await (const message of this.#watch) {
           // A change counts as seen only after the read, so that the next watch repeats it if the read fails.
           if (message.kind !== 'progress') seen = Math.max(seen, await this.#notify())

@@ -67,6 +67,7 @@ const samplesOf = (hookPort: number): Readonly<Record<string, Sample>> => ({
   'rocketmq-topics': { create: 'create it b/#' },
   'rocketmq-groups': { create: 'update it --attempts-max 3 --retry-delay 2s', change: 'update it --attempts-max 4' },
   schemas: { create: 'register it json schema.json' },
+  'schema-registry': { create: 'put --compatibility full --normalize', change: 'put --mode readwrite', show: 'show' },
   connectors: {
     create: `put it type=http filter=hook/# url=http://127.0.0.1:${hookPort}/?key=secret-1 headers.authorization=secret-2`,
     change: 'update it filter=hook/+',

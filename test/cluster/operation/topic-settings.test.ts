@@ -70,12 +70,11 @@ test('topic settings apply after a handover, take precedence by their order, and
   const first = await startNode(context, directory)
   await publish(first.port, 'own/a')
   assert.equal(await first.independentLogs('segment'), 0)
-  await first.settings.replace('all', undefined, { name: 'all', order: 5, table: { filter: 'own/#', storage: 'memory', offline: false } })
-  await first.settings.replace('own', undefined, {
-    name: 'own',
-    order: 1,
-    table: { filter: 'own/+', storage: 'segment', model: 'independent', max_bytes: '16KiB' },
-  })
+  for (const entry of [
+    { name: 'all', order: 5, table: { filter: 'own/#', storage: 'memory', offline: false } },
+    { name: 'own', order: 1, table: { filter: 'own/+', storage: 'segment', model: 'independent', max_bytes: '16KiB' } },
+  ])
+    await first.settings.replace([{ name: entry.name, entry }])
   await eventually(async () => {
     await publish(first.port, 'own/a')
     assert.equal(await first.independentLogs('segment'), 1)
@@ -85,7 +84,7 @@ test('topic settings apply after a handover, take precedence by their order, and
   const second = await startNode(context, directory)
   await publish(second.port, 'own/b')
   assert.equal(await second.independentLogs('segment'), 2)
-  assert.equal(await second.settings.replace('own', (await second.settings.list())[0], undefined), true)
+  assert.equal(await second.settings.replace([{ name: 'own', previous: (await second.settings.list())[0] }]), true)
   await eventually(async () => {
     const logs = await second.independentLogs('segment')
     await publish(second.port, `own/new-${logs}`)

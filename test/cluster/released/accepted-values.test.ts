@@ -8,8 +8,8 @@ import * as z from 'zod'
 import { ADDED_KEYS } from '#base/config/added-keys'
 import type { Kind } from '#base/config/key'
 import * as config from '#base/config/schema'
+import * as schemas from '#contract/resource/schemas'
 import * as schemaIdentity from '../../../src/broker/schema/schema-identity.ts'
-import * as schemaSetting from '../../../src/broker/schema/schema-setting.ts'
 import * as connectors from '../../../src/connector/definition/definition.ts'
 import * as kafka from '../../../src/protocol/kafka/topic/setting/topic-settings.ts'
 import { PREVIOUS_RELEASE } from './commits.ts'
@@ -70,8 +70,8 @@ it('the previous release accepts every Kafka topic config that no feature holds 
 })
 
 it('the previous release accepts every level, mode and size of schemas', async () => {
-  const { COMPATIBILITIES, MODES } = await released<typeof schemaSetting>('broker/schema/schema-setting')
-  assert.deepEqual([schemaSetting.COMPATIBILITIES, schemaSetting.MODES], [COMPATIBILITIES, MODES])
+  const { COMPATIBILITIES, MODES } = await released<typeof schemas>('broker/schema/schema-setting')
+  assert.deepEqual([schemas.COMPATIBILITIES, schemas.MODES], [COMPATIBILITIES, MODES])
   const { SCHEMA_BYTES_MAX } = await released<typeof schemaIdentity>('broker/schema/schema-identity')
   assert.equal(schemaIdentity.SCHEMA_BYTES_MAX, SCHEMA_BYTES_MAX)
 })

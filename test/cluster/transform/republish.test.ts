@@ -119,18 +119,15 @@ test('rules', async (context) => {
       await assert.rejects(api.set('bad', { ...rule, ...settings }), problem)
   })
 
-  await context.test('any sink decodes, and a deleted schema blocks it without loss', async () => {
+  await context.test('any sink decodes, and its schema cannot be deleted', async () => {
     await addSchema(api, 'longs', 'avro', LONGS)
     await api.set('copy', { type: 'file', file: 'copy', filter: 'avro', decode: 'longs', each: 'payload.values', batch_time: '10ms' })
-    await api.ask('DELETE', '/schemas/longs')
+    await assert.rejects(api.ask('DELETE', '/schemas/longs'), /409 .*the connector 'copy' decodes with the schema 'longs'/)
     // The second payload claims two billion items.
     await publishAll(
       node.port,
       ['04020400', 'feffffff0f00', '020600'].map((hex) => ['avro', Buffer.from(hex, 'hex')]),
     )
-    const { lastError } = await api.until('copy', ({ state }) => state === 'blocked')
-    assert.equal(lastError?.message, "decode: there is no schema 'longs'")
-    await addSchema(api, 'longs', 'avro', LONGS)
     await api.until('copy', ({ state, written, deadLetters }) => state === 'running' && written === 3 && deadLetters === 1)
     const lines = readFileSync(`${directory}/export/copy`, 'utf8').trim().split('\n')
     assert.deepEqual(

@@ -137,7 +137,7 @@ export class Workload {
     this.#ledger.hasOtherSettings = true
     const entry = random.chance(0.2) ? undefined : { name, order, table }
     const previous = (await settingsOf(program).list()).find((stored) => stored.name === name)
-    await settingsOf(program).replace(name, previous, entry)
+    await settingsOf(program).replace([{ name, previous, entry }])
     this.#cluster.probe.reached('operator.settings')
   }
 

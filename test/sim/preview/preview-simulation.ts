@@ -60,9 +60,9 @@ export class PreviewSimulation {
     this.log = this.#cluster.log
   }
 
-  /** The names of the node's admin routes, once it runs. */
-  get routes(): readonly string[] {
-    return this.#node.program?.routes.map(routeName) ?? []
+  /** The node's admin routes, once it runs. */
+  get routes(): readonly ApiRoute[] {
+    return this.#node.program?.routes ?? []
   }
 
   /** Resolves with the probes reached, and throws on a violation. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
+import { routeName } from '#contract/http/route'
 import { FreshSeeds } from '../fresh-seeds.ts'
 import { uncovered } from './preview-run.ts'
 import { PreviewSimulation } from './preview-simulation.ts'
@@ -15,7 +16,7 @@ it('no change loses messages or widens access unless its preview says so, and ev
   const run = async (seed: number) => {
     const simulation = new PreviewSimulation({ seed })
     for (const name of (await simulation.run()).keys()) reached.add(name)
-    assert.deepEqual(uncovered(simulation.routes), [])
+    assert.deepEqual(uncovered(simulation.routes.map(routeName)), [])
     const count = (prefix: string): number => [...reached].filter((name) => name.startsWith(prefix)).length
     return new Map(Object.entries(KINDS).map(([prefix, kinds]) => [prefix, Number(count(prefix) === kinds)]))
   }

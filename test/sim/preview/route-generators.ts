@@ -174,7 +174,7 @@ export const UNDRAWN_ROUTES: readonly (readonly [pattern: RegExp, reason: string
   [/^POST \/backups\/points$/, 'needs an archive, and only adds a recovery point; sim/points has those'],
   [/ \/backups\/rescues\b/, 'needs a backup, and only adds an object or messages; cluster/backups has those'],
   [/^DELETE \/trial$/, 'needs a restored copy, and starts its work on targets outside the node'],
-  [/ \/schemas\//, 'decides which new messages are accepted, and touches no stored one'],
+  [/ \/(schemas\/|schema-registry$)/, 'decides which new messages are accepted, and touches no stored one'],
   [/ \/(delayed|moves)\/\{id\}$|\/transactions\/\{id\}\/abort$/, 'cancels one named operation whose messages cannot be read yet'],
   [/ \/logs\/\{log\}\/damaged$/, 'needs corrupt files; cluster/disk/damage has those'],
 ]

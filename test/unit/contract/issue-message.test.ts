@@ -19,6 +19,7 @@ it('a violation is worded without internal type names', () => {
     [z.strictObject({}), { dryRun: true }, 'there is no such key: "dryRun"'],
     [z.string().or(z.array(z.string())), 7, 'expected a string or a list'],
     [z.string().or(z.array(z.string())), ['a', 7], 'expected a string, not a number (at 1)'],
+    [z.string().regex(/^\w+$/), '?', 'is not in the expected format'],
     [z.string('its own message'), 7, 'its own message'],
   ]
   for (const [schema, value, message] of cases)

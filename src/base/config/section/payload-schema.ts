@@ -4,6 +4,8 @@ import { choice, optional, text } from '../key.ts'
 
 export const SCHEMA_NAME = /^[A-Za-z0-9][\w.-]{0,127}$/
 
+export const SCHEMA_TYPES = ['json', 'avro', 'protobuf'] as const
+
 /** Actions on a payload that fails validation. */
 export const ON_INVALIDS = ['reject', 'drop', 'disconnect', 'dead-letter', 'count'] as const
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands for connectors, their dead letters, and links.
+import { CONNECTORS } from '#contract/resource/connectors'
 import { CONNECTOR_FILE, type Command, columns, command, itemForm, operand, option, riskyCommand } from '../command.ts'
+import { resourceCommand } from '../resource-commands.ts'
 
 const NAME = operand('NAME', 'path.name', 'Name of the connector: letters, digits, ".", "_" and "-"')
 const SITE = operand('SITE', 'path.name', 'User name of the site')
@@ -14,42 +16,16 @@ const KEYS = {
   isOptional: true,
 }
 const FILE = option('file FILE', CONNECTOR_FILE, 'Read the keys from a TOML or JSON file: [[connector]] tables, or the JSON of show')
-const ITEM = itemForm('type state node lastError lag rate written deadLetters waitingDeadLetters lost inputs whereErrors')
+const ITEM = itemForm(['isPaused', ...Object.keys(CONNECTORS.state ?? {})].join(' '))
+const WITH_KEYS = { operands: [NAME, KEYS], omit: ['settings'], item: ITEM }
 
 export const CONNECTOR_COMMANDS: readonly Command[] = [
-  command('connectors list', 'GET /connectors', 'List connectors with their state, lag and rate', {
-    columns: columns(
-      'NAME name',
-      'TYPE type',
-      'STATE state',
-      'NODE node number',
-      'LAG lag.records number',
-      'BEHIND lag.seconds seconds',
-      'RATE rate number',
-      'CARRIED written number',
-      'DEAD_LETTERS waitingDeadLetters number',
-      'LOST lost number',
-      'LAST_ERROR lastError.message',
-    ),
+  resourceCommand(CONNECTORS, 'put', { ...WITH_KEYS, options: [FILE] }),
+  resourceCommand(CONNECTORS, 'update', {
+    ...WITH_KEYS,
+    options: [FILE, option('unset KEY', 'body.settings', 'Remove a key', 'absent')],
+    preview: 'asks',
   }),
-  command('connectors show', 'GET /connectors/{name}', 'Show a connector', { operands: [NAME] }),
-  riskyCommand(
-    'connectors put',
-    'PUT /connectors/{name}',
-    'Create or replace a connector: connectors put hook type=http filter=plant/# url=https://example.org/in',
-    { operands: [NAME, KEYS], options: [FILE], item: ITEM },
-  ),
-  riskyCommand(
-    'connectors update',
-    'PATCH /connectors/{name}',
-    'Change some keys and keep the others: connectors update hook filter=plant/+',
-    {
-      operands: [NAME, KEYS],
-      options: [FILE, option('unset KEY', 'body.settings', 'Remove a key', 'absent')],
-      item: ITEM,
-      preview: 'asks',
-    },
-  ),
   command('connectors pause', 'POST /connectors/{name}/pause', 'Pause a connector; its backlog stays in the logs', { operands: [NAME] }),
   command('connectors resume', 'POST /connectors/{name}/resume', 'Resume a connector, or retry immediately', { operands: [NAME] }),
   command('connectors dead-letters', 'GET /connectors/{name}/dead-letters', 'List dead letters, newest first', {
@@ -62,10 +38,6 @@ export const CONNECTOR_COMMANDS: readonly Command[] = [
   riskyCommand('connectors purge', 'DELETE /connectors/{name}/backlog', 'Discard the backlog of a connector or link', {
     operands: [NAME],
     done: 'the backlog of {name} is discarded',
-  }),
-  riskyCommand('connectors delete', 'DELETE /connectors/{name}', 'Delete a connector', {
-    operands: [NAME],
-    done: 'the connector {name} is deleted',
   }),
   command('connectors partitions', 'GET /connectors/{name}/partitions', "List a Kafka mirror's partitions with their lag", {
     operands: [NAME],

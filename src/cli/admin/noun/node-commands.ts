@@ -2,6 +2,7 @@
 // Commands for storage, nodes, configuration, operators and API keys.
 
 import { RUNTIME_SETTINGS } from '#contract/resource/runtime-settings'
+import { TOPIC_SETTINGS } from '#contract/resource/topic-settings'
 import { type Command, columns, command, itemForm, operand, option, riskyCommand } from '../command.ts'
 import { resourceCommand } from '../resource-commands.ts'
 import { NODE } from './client-commands.ts'
@@ -9,8 +10,6 @@ import { NODE } from './client-commands.ts'
 const OTHER_NODE = option('node NODE', 'query.node', 'Target node (default: the node that receives the request)', 'number')
 const TOPIC = operand('TOPIC', 'path.topic', 'Topic')
 const TOPIC_COLUMNS = columns('TOPIC topic', 'STORAGE storage', 'MODEL model', 'LOG log number', 'LAST_OFFSET lastOffset number')
-const SETTINGS_NAME = operand('NAME', 'path.name', 'Name of the settings: letters, digits, ".", "_" and "-"')
-const FORCE = option('force', 'query.force', 'Give up the order of topics whose previous storage is down', 'flag')
 
 export const STORAGE_COMMANDS: readonly Command[] = [
   command('topics list', 'GET /topics', 'List the topics of stored messages', {
@@ -57,48 +56,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     operands: [operand('FILTER', 'body.filter', 'Topic filter')],
     preview: 'asks',
   }),
-  command('topic-settings list', 'GET /topic-settings', 'List topic settings created at runtime', {
-    columns: columns('NAME name', 'ORDER order number', 'SETTINGS settings'),
-  }),
-  riskyCommand(
-    'topic-settings update',
-    'PATCH /topic-settings/{name}',
-    'Change some keys and keep the others: topic-settings update s filter=sensors/# max_age=1h',
-    {
-      item: itemForm(),
-      operands: [
-        SETTINGS_NAME,
-        { ...operand('KEY=VALUE...', 'body.settings', 'Keys of a [[topic]] table; new settings need a filter', 'table'), isOptional: true },
-      ],
-      options: [
-        option('unset KEY', 'body.settings', 'Remove a key', 'absent'),
-        option('order NUMBER', 'body.order', 'Settings with a lower order are matched first', 'number'),
-        FORCE,
-      ],
-      preview: 'asks',
-    },
-  ),
-  riskyCommand('topic-settings put', 'PUT /topic-settings/{name}', 'Replace all keys: topic-settings put s filter=sensors/# max_age=1h', {
-    item: itemForm(),
-    operands: [
-      SETTINGS_NAME,
-      operand(
-        'KEY=VALUE...',
-        'body.settings',
-        'Keys of a [[topic]] table, such as archive, copies or order_by; filter selects the topics',
-        'table',
-      ),
-    ],
-    options: [
-      option('order NUMBER', 'body.order', 'If several settings match a topic, the lowest order wins (default 0)', 'number'),
-      FORCE,
-    ],
-  }),
-  riskyCommand('topic-settings delete', 'DELETE /topic-settings/{name}', 'Remove settings of topics', {
-    operands: [SETTINGS_NAME],
-    options: [FORCE],
-    done: 'the settings {name} are removed',
-  }),
+  resourceCommand(TOPIC_SETTINGS, 'update', { options: [option('unset KEY', 'body.settings', 'Remove a key', 'absent')], preview: 'asks' }),
   command('message-logs list', 'GET /logs', 'List the message logs of all nodes and any corrupt ranges', {
     options: [NODE],
     columns: columns(

@@ -1,21 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // Commands for payload schemas.
+import { COMPATIBILITIES } from '#contract/resource/schemas'
 import { type Command, columns, command, itemForm, operand, option, riskyCommand } from '../command.ts'
 
 const NAME = operand('NAME', 'path.name', 'Name of the schema: letters, digits, ".", "_" and "-"')
 const KEEP_IDS = option('keep-ids', 'query.keepIds', 'Soft delete: consumers can still fetch the schema by its id')
 
 export const SCHEMA_COMMANDS: readonly Command[] = [
-  command('schemas list', 'GET /schemas', 'List payload schemas', {
-    columns: columns(
-      'NAME name',
-      'TYPE type',
-      'VERSION version number',
-      'COMPATIBILITY compatibility',
-      'TOPICS topics.filter',
-      'PROBLEM problem',
-    ),
-  }),
   command('schemas show', 'GET /schemas/{name}', 'Show the versions of a schema, the newest first', {
     operands: [NAME],
     columns: columns('VERSION version number', 'ID id number', 'TYPE type', 'CREATED createdAt time', 'SCHEMA schema'),
@@ -51,15 +42,10 @@ export const SCHEMA_COMMANDS: readonly Command[] = [
         'RULE',
         'body.compatibility',
         'backward: the new version accepts payloads of the previous one; forward: the reverse; full: both; none. With -transitive, all earlier versions count',
-        ['backward', 'forward', 'full', 'none', 'backward-transitive', 'forward-transitive', 'full-transitive'],
+        COMPATIBILITIES,
       ),
     ],
     done: 'new versions of {name}: {compatibility}',
-  }),
-  riskyCommand('schemas delete', 'DELETE /schemas/{name}', 'Delete a schema that no topic uses', {
-    operands: [NAME],
-    options: [KEEP_IDS],
-    done: 'the schema {name} is deleted',
   }),
   riskyCommand(
     'schemas delete-version',

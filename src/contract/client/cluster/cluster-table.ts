@@ -35,7 +35,7 @@ export interface SerialTable<Entry> extends Pick<ClusterTable<Entry>, 'entries' 
 }
 
 /** A table with optimistic concurrency control per entry, so that writers of unrelated entries do not conflict. */
-export interface VersionedTable<Entry> extends Omit<SerialTable<Entry>, 'commit'> {
+export interface VersionedTable<Entry> extends Omit<SerialTable<Entry>, 'commit'>, Pick<ClusterTable<Entry>, 'refresh'> {
   /** The revision of the latest commit in `entries`. Revisions are equal on all nodes. */
   readonly revision: number
   /** The revision that last wrote the entry, or 0 if it does not exist. */

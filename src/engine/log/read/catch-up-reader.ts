@@ -99,8 +99,6 @@ interface Progress extends Limits {
   at: Position
   /** The read has reached one of its limits. */
   full: boolean
-  /** The read has used the topic index. */
-  hasSought: boolean
 }
 
 export type ReadPlan = keyof PlanCounters
@@ -334,10 +332,7 @@ export class CatchUpReader {
       const sources = await reader.next(bytesLeft(progress))
       const base = sources[0]?.basePosition
       if (base === undefined) break
-      // The index has led past a gap to a dense chunk, so plan again there. Only once, because each return costs a scan per topic.
-      const plansAgain = !progress.hasSought && base > progress.at && sources.length > DENSE_TOPICS
-      progress.hasSought = true
-      if (progress.full || plansAgain) {
+      if (progress.full) {
         progress.at = Math.max(progress.at, base)
         return
       }
@@ -479,7 +474,6 @@ function begin(filters: FilterSet, from: Position, { bytesMax, recordsMax, count
     records: 0,
     at: from,
     full: false,
-    hasSought: false,
   }
 }
 

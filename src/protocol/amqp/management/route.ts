@@ -43,7 +43,7 @@ export const INTEGER = z.union(
     anyNotation(z.int()),
     z
       .string()
-      .regex(/^-?\d{1,15}$/)
+      .regex(/^-?\d{1,15}$/, 'expected an integer')
       .transform(Number),
   ],
   'expected an integer',

@@ -1,22 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 // Cluster tables of a single node, in memory.
-import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
+import type { ClusterTable, ClusterTables, VersionedTable } from '#contract/client/cluster/cluster-table'
 
 /** The schema table is backed by `schemas` and modifies it. The other tables start empty. */
 export const tablesWith = (schemas: Map<string, unknown>): ClusterTables =>
-  ({ table: (name: string) => tableOf(name === 'schemas' ? schemas : new Map()) }) as unknown as ClusterTables
+  ({ table: () => tableOf(new Map()), versionedTable: () => tableOf(schemas) }) as unknown as ClusterTables
 
-function tableOf(entries: Map<string, unknown>): Partial<ClusterTable<unknown>> {
+function tableOf(entries: Map<string, unknown>): Partial<ClusterTable<unknown> & VersionedTable<unknown>> {
   let follower = (_changed: readonly string[]): void => {}
-  const put = async (name: string, entry: unknown): Promise<void> => {
-    entries.set(name, entry)
-    follower([name])
+  const revisionOf = (name: string): number => Number(entries.has(name))
+  const write = (changes: ReadonlyMap<string, unknown>): true => {
+    for (const [name, entry] of changes) entry === undefined ? entries.delete(name) : entries.set(name, entry)
+    follower([...changes.keys()])
+    return true
   }
   return {
     entries,
-    put,
-    add: async (name, entry) => !entries.has(name) && (await put(name, entry)) === undefined,
-    remove: async (name) => entries.delete(name) && follower([name]) === undefined,
+    revisionOf,
+    commitIf: async (expected, changes) => [...expected].every(([name, revision]) => revisionOf(name) === revision) && write(changes),
+    read: async (name) => entries.get(name),
+    update: async (name, edit) => void write(new Map([[name, edit(entries.get(name))]])),
     refresh: async () => undefined,
     watch: async (one) => {
       follower = one

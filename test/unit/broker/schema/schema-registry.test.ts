@@ -106,9 +106,9 @@ test('only an import takes a schema with a defect', async () => {
   const { registry, register } = await open([], [], { type: 'avro' })
   const schema = '{"type": "record", "name": "R", "fields": [{"name": "a", "type": "string", "default": null}]}'
   await assert.rejects(register('s', schema), /invalid default/)
-  await registry.mode.set('s', 'import')
+  await registry.settings.mode.set('s', 'import')
   await register('s', schema, { id: 70 })
-  await registry.mode.remove('s')
+  await registry.settings.mode.set('s', undefined)
   assert.equal(await register('s', schema), 70)
 })
 
@@ -139,9 +139,9 @@ test('only the admin API may extend an open content model, until a policy is set
   const { registry, register, add } = await open(['{}'])
   await assert.rejects(register('s', withProperty('a')), /open content model/)
   assert.equal((await add('s', withProperty('a'))).version, 2)
-  await registry.policy.set('', 'lenient')
+  await registry.settings.policy.set('', 'lenient')
   assert.equal(await register('s', withProperty('b')), 3)
-  await registry.policy.set('', 'strict')
+  await registry.settings.policy.set('', 'strict')
   await assert.rejects(add('s', withProperty('c')), /open content model/)
 })
 

@@ -36,7 +36,7 @@ it('the highest id outlives the entries that are swept, and a restart', async ()
   const [entries, time] = [new Map<string, unknown>(), { nowMs: HOUR_MS }]
   const { versions, add } = await open(entries, time)
   await add('kept', '"int"')
-  for (const schema of ['"long"', '"string"']) await versions.erase(await add('gone', schema))
+  for (const schema of ['"long"', '"string"']) await versions.change(await add('gone', schema), 'erase', () => {})
   assert.equal(entries.size, 3)
   time.nowMs += HOUR_MS
   await add('copy', '"int"')

@@ -12,9 +12,9 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
 import type { Effect } from '#contract/change/effect'
 import type { Archive } from '#contract/client/pack-store'
-import type { TopicTable } from '#contract/client/topic-settings-client'
+import type { TopicEntry, TopicTable } from '#contract/client/topic-settings-client'
 import { explainTopic, type TopicFacts } from '#contract/topic/explanation'
-import { TopicEditor, TopicHolds, TopicSettings } from '#messaging'
+import { TopicEditor, TopicHolds, TopicSettings, topicSettingsRoutes } from '#messaging'
 import { NodeHashing } from '#runtime'
 import { PolicyHistory } from '../../../../src/messaging/settings/policy-history.ts'
 import { KvTables } from '../../../../src/meta/service/kv/kv-table.ts'
@@ -55,6 +55,7 @@ async function setUp(context: TestContext, first: Config) {
       apply() {},
     })
     const editor = new TopicEditor(meta, settings)
+    const apply = async (name: string, entry?: TopicEntry) => ({ entry, effects: await editor.apply([{ name, entry }]) })
     context.after(() => settings.stop())
     await settings.start()
     return {
@@ -63,8 +64,8 @@ async function setUp(context: TestContext, first: Config) {
       holds: new TopicHolds(settings, editor),
       ids: () => settings.holds.map(({ id }) => id),
       days: (topic: string) => settings.resolver.age(topic, 'shared').value / DAY,
-      set: (name: string, table?: TopicTable) => editor.apply(name, () => table && { name, order: 0, table }),
-      update: (name: string, changes: TopicTable) => editor.apply(name, editor.merging({ name, settings: changes })),
+      set: (name: string, table?: TopicTable) => apply(name, table && { name, order: 0, table }),
+      update: async (name: string, changes: TopicTable) => await apply(name, await editor.merged({ name, settings: changes })),
     }
   }
   const node = await startNode(first)
@@ -130,9 +131,21 @@ describe('an update', () => {
     assert.deepEqual([days('plant/1'), settings.resolver.resolve('plant/1').own('schema')], [1825, 'reading'])
   })
 
+  it('that binds another schema names the replaced one', async (context) => {
+    const { update } = await setUp(context, configOf([{ filter: 'plant/#', schema: 'reading' }]))
+    const { effects } = await update('plant', { filter: 'plant/#', schema: 'alarm' })
+    assert.deepEqual(
+      effects.map(({ kind, message }) => [kind, message]),
+      [['validation-ends', "topics 'plant/#': the schema 'alarm' replaces the schema 'reading'"]],
+    )
+  })
+
   it('loses no key to a concurrent one', async (context) => {
-    const { editor, update } = await setUp(context, configOf([]))
-    await Promise.all([update('a', { filter: 'a', max_qos: 1 }), update('a', { filter: 'a', max_messages: 5 })])
+    const { editor } = await setUp(context, configOf([]))
+    const patch = topicSettingsRoutes(editor).find(({ method }) => method === 'patch')
+    const caller = { name: 'ann', role: 'admin', address: '', login: 'local' } as const
+    const update = (settings: TopicTable) => patch?.handle({ params: { name: 'a' }, query: {}, body: { settings }, caller })
+    await Promise.all([update({ filter: 'a', max_qos: 1 }), update({ filter: 'a', max_messages: 5 })])
     assert.deepEqual((await editor.list())[0]?.table, { inherit: true, filter: 'a', max_qos: 1, max_messages: 5 })
   })
 

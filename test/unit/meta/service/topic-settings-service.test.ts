@@ -17,7 +17,7 @@ async function set(settings: TopicSettingsClient, next: TopicEntry): Promise<voi
   const entries = await settings.list()
   const previous = entries.find(({ name }) => name === next.name)
   settings.check(next, entries)
-  assert.equal(await settings.replace(next.name, previous, next), true)
+  assert.equal(await settings.replace([{ name: next.name, previous, entry: next }]), true)
 }
 
 /** The text of the refusal. */
@@ -39,9 +39,9 @@ describe('topic settings', () => {
     await set(topicSettings, entry('z', 'z', 9))
     assert.equal(names(await topicSettings.list()), 'a c b z')
     assert.deepEqual((await topicSettings.list()).at(-1), entry('z', 'z', 9))
-    assert.equal(await topicSettings.replace('a', entry('a', 'a'), undefined), true)
-    assert.equal(await topicSettings.replace('a', entry('a', 'a'), undefined), false)
-    assert.equal(await topicSettings.replace('z', entry('z', 'z', -5), undefined), false)
+    assert.equal(await topicSettings.replace([{ name: 'a', previous: entry('a', 'a') }]), true)
+    assert.equal(await topicSettings.replace([{ name: 'a', previous: entry('a', 'a') }]), false)
+    assert.equal(await topicSettings.replace([{ name: 'z', previous: entry('z', 'z', -5) }]), false)
     assert.equal(names(await topicSettings.list()), 'c b z')
   })
 
@@ -68,7 +68,7 @@ describe('topic settings', () => {
     for (let count = 0; count < TOPIC_ENTRIES_MAX; count += 100) {
       await Promise.all(
         Array.from({ length: 100 }, (_, at) =>
-          topicSettings.replace(`e${count + at}`, undefined, entry(`e${count + at}`, `t/${count + at}`)),
+          topicSettings.replace([{ name: `e${count + at}`, entry: entry(`e${count + at}`, `t/${count + at}`) }]),
         ),
       )
     }
@@ -85,7 +85,7 @@ describe('topic settings', () => {
     assert.deepEqual(notified, ['a'])
     await set(topicSettings, entry('b', 'b'))
     assert.equal(notified.at(-1), 'a b')
-    await topicSettings.replace('a', entry('a', 'a'), undefined)
+    await topicSettings.replace([{ name: 'a', previous: entry('a', 'a') }])
     assert.equal(notified.at(-1), 'b')
     topicSettings.stop()
   })

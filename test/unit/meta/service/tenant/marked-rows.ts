@@ -43,7 +43,7 @@ export async function populate(meta: TenantMeta, mark: number): Promise<void> {
   await meta.openSession(opening(SHARED, { tenant: SHARE_TENANT, owner }))
   await meta.kv.put(KEY, Buffer.from(text))
   await meta.tables.table('users', readText).put('ann', text)
-  await meta.topicSettings.replace('plant', undefined, { name: 'plant', order: mark, table: { filter: 'plant/#' } })
+  await meta.topicSettings.replace([{ name: 'plant', entry: { name: 'plant', order: mark, table: { filter: 'plant/#' } } }])
   for (const name of SHARD_NAMES)
     await meta.kvShards
       .of(name)
