@@ -23,17 +23,12 @@ export const isInternalTopic = (topicOrFilter: string): boolean => topicOrFilter
 /** MQTT and the record format use a 16-bit length. */
 export const TOPIC_BYTES_MAX = 65_535
 
-/** Lone surrogates cannot be encoded as UTF-8. */
-const LONE_SURROGATE = /\p{Surrogate}/u
+/** Wildcards, NUL, and lone surrogates, which cannot be encoded as UTF-8. */
+const NOT_IN_TOPIC = /[+#\0\p{Surrogate}]/u
 
 /** Whether `topic` is a valid topic name for publishing. */
 export const isValidTopic = (topic: string, levelsMax: number): boolean =>
-  topic !== '' &&
-  !hasWildcard(topic) &&
-  !topic.includes('\0') &&
-  !LONE_SURROGATE.test(topic) &&
-  Buffer.byteLength(topic) <= TOPIC_BYTES_MAX &&
-  topic.split('/', levelsMax + 1).length <= levelsMax
+  topic !== '' && !NOT_IN_TOPIC.test(topic) && Buffer.byteLength(topic) <= TOPIC_BYTES_MAX && countLevels(topic) <= levelsMax
 
 /** Whether a topic matches a filter. A leading wildcard never matches a topic that begins with '$' [MQTT-4.7.2-1]. */
 export function matches(filter: string, topic: string): boolean {

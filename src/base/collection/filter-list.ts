@@ -31,7 +31,8 @@ export class FilterList<Item extends { readonly filter: string }> {
     const { shapes, places } = this.#index
     const found: number[] = []
     for (const filter of shapes.candidates(topic)) for (const itemIndex of places.get(filter) ?? NO_MATCHES) found.push(itemIndex)
-    return found.sort((a, b) => a - b).map((itemIndex) => this.items[itemIndex] as Item)
+    if (found.length > 1) found.sort((a, b) => a - b)
+    return found.map((itemIndex) => this.items[itemIndex] as Item)
   }
 }
 

@@ -234,7 +234,7 @@ export const isJsonString = (json: Buffer): boolean => json[0] === QUOTE
 export function* stringSlices(json: Buffer): Generator<Buffer> {
   const end = json.length - 1
   for (let start = 1; start < end; ) {
-    const cut = nextCut(json, start, Math.min(end, start + SLICE_BYTES))
+    const cut = end - start <= SLICE_BYTES ? end : nextCut(json, start, start + SLICE_BYTES)
     yield json.subarray(start, cut)
     start = cut
   }

@@ -11,6 +11,8 @@ const PATTERN_LENGTH_MAX = 4096
 /** Counted repetitions are expanded, so this bounds them too. */
 const INSTRUCTIONS_MAX = 1024
 const GROUP_DEPTH_MAX = 51
+/** Bounds the backtracking stack of a native match. */
+const NATIVE_LENGTH_MAX = 1024
 
 /** Explains to users why `compile` may have refused a pattern. */
 export const REGEX_RULE = `a pattern has at most ${PATTERN_LENGTH_MAX} characters and ${INSTRUCTIONS_MAX} elements with its repetitions expanded, and no flags, look-around, back-references, named groups, \\b or \\p`
@@ -37,8 +39,11 @@ export class LinearRegex {
   /** Instructions that can be active at one input position. */
   readonly #width: number
 
-  private constructor(regex: RE2JS, width: number) {
+  readonly #native: RegExp | undefined
+
+  private constructor(regex: RE2JS, width: number, native: RegExp | undefined) {
     this.#regex = regex
+    this.#native = native
     this.groupCount = regex.groupCount() - 1
     this.size = regex.programSize()
     this.#width = Math.min(width, this.size)
@@ -51,7 +56,7 @@ export class LinearRegex {
     if (tokens.reduce((length, [token]) => length + token.length, 0) < pattern.length || !fitsLimits(tokens)) return undefined
     try {
       // The outer group turns off re2js's one-pass analysis of anchored patterns, which takes cubic time.
-      return new LinearRegex(RE2JS.compile(`(${tokens.map(toRe2).join('')})`), widthOf(tokens))
+      return new LinearRegex(RE2JS.compile(`(${tokens.map(toRe2).join('')})`), widthOf(tokens), nativeOf(pattern, tokens))
     } catch (error) {
       if (error instanceof RE2JSException) return undefined
       throw error
@@ -64,6 +69,7 @@ export class LinearRegex {
   }
 
   test(text: string): boolean {
+    if (this.#native !== undefined && text.length <= NATIVE_LENGTH_MAX) return this.#native.test(text)
     // Not RE2JS.test: its DFA cache grows to 8 MiB per pattern.
     return this.#regex.matcher(text).find()
   }
@@ -100,11 +106,24 @@ function fitsLimits(tokens: readonly RegExpMatchArray[]): boolean {
 
 /** An anchored sequence such as `^[a-z]{1,255}-\d$` has only one way to match, up to the end of its first variable repetition. Infinite for other patterns. */
 function widthOf(tokens: readonly RegExpMatchArray[]): number {
-  const variable = tokens.findIndex(([token, , max]) => '*+?'.includes(token) || max !== undefined)
+  const variable = tokens.findIndex(isVariable)
   if (tokens[0]?.[0] !== '^' || /^[*+?{]/.test(tokens[1]?.[0] ?? '') || tokens.some(([token]) => '|)'.includes(token)))
     return Number.POSITIVE_INFINITY
   const rest = variable < 0 ? [] : tokens.slice(variable + 1)
   return rest.reduce((width, [, min, max]) => width + 1 + 2 * Number(max?.slice(1) || (min ?? 0)), 1)
+}
+
+const isVariable = ([token, , max]: RegExpMatchArray): boolean => '*+?'.includes(token) || max !== undefined
+
+/** An anchored sequence with one variable repetition tries its rest once per input position, so backtracking stays within `cost`. */
+function nativeOf(pattern: string, tokens: readonly RegExpMatchArray[]): RegExp | undefined {
+  if (widthOf(tokens) === Number.POSITIVE_INFINITY || tokens.filter(isVariable).length > 1) return undefined
+  try {
+    return new RegExp(pattern, 'u')
+  } catch {
+    // Unicode mode refuses some escapes, such as `\_`.
+    return undefined
+  }
 }
 
 function toRe2([token, min]: RegExpMatchArray): string {

@@ -16,6 +16,10 @@ const PLAIN_NUMBER = /(?:0|-?[1-9]\d{0,14}|-?\d{1,9}\.\d{0,5}[1-9])(?![-+.\deE])
 /** A double never writes a trailing zero in the fraction. */
 const PADDED_FRACTION = /\.\d*0$/
 const FILLER = /[^"[\]{},:\d-]*/y
+const QUOTE = 0x22
+const BACKSLASH = 0x5c
+/** Up to this length, a loop finds the end of a string sooner than a regular expression. */
+const SHORT_STRING = 32
 /** The repetition is bounded because each one takes space on the backtracking stack. */
 const STRING_PART = /[^"\\]*(?:\\[\s\S][^"\\]*){0,1000}/y
 
@@ -85,6 +89,11 @@ export class JsonScan {
     this.#lastString = from
     this.steps += 0.5
     let at = from
+    for (const end = Math.min(from + SHORT_STRING, this.#text.length); at < end; at++) {
+      const code = this.#text.charCodeAt(at)
+      if (code === QUOTE) return at + 1
+      if (code === BACKSLASH) break
+    }
     do at = this.#endOf(STRING_PART, at)
     while (this.#text[at] === '\\' && at + 1 < this.#text.length)
     return at + 1

@@ -50,27 +50,43 @@ export function valueOrUndefined(input: Buffer | string, stepsMax?: number): Val
 export function trimJson(text: string): string {
   let end = text.length
   while (end > 0 && isPadding(text.charCodeAt(end - 1))) end--
-  return text.slice(0, end).replace(/^\ufeff?[ \t\r\n]*/, '')
+  let start = text.startsWith('\ufeff') ? 1 : 0
+  while (start < end && isWhitespace(text.charCodeAt(start))) start++
+  return text.slice(start, end)
 }
 
 /** As JSON.stringify, and also for ExactNumber, RawJson and bigint. */
-export function stringifyValue(value: unknown): string {
+export const stringifyValue = (value: unknown): string => exactTextOf(value) ?? nativeTextOf(value)
+
+const nativeTextOf = (value: unknown): string => JSON.stringify(value) ?? 'null'
+
+/** Undefined if JSON.stringify, which is several times faster, can write the whole value. Visits each nested value once. */
+function exactTextOf(value: unknown): string | undefined {
+  if (typeof value !== 'object' || value === null) return typeof value === 'bigint' ? String(value) : undefined
   if (isExactNumber(value) || value instanceof RawJson) return value.text
-  if (typeof value === 'bigint') return String(value)
+  const isArray = Array.isArray(value)
+  if (!isArray && !isValueObject(value)) return undefined
+  const members: readonly unknown[] = isArray ? value : Object.values(value)
+  let exact: (string | undefined)[] | undefined
+  for (let at = 0; at < members.length; at++) {
+    const text = exactTextOf(members[at])
+    if (text === undefined) continue
+    exact ??= new Array(members.length)
+    exact[at] = text
+  }
+  if (exact === undefined) return undefined
+  const keys = isArray ? undefined : Object.keys(value)
   // Concatenation, since join() would copy a large string once per level of nesting.
   let text = ''
-  if (Array.isArray(value)) {
-    if (value.every((item) => typeof item !== 'object' && typeof item !== 'bigint')) return JSON.stringify(value)
-    for (const item of value) text += (text === '' ? '' : ',') + stringifyValue(item)
-    return `[${text}]`
+  for (let at = 0; at < members.length; at++) {
+    if (keys !== undefined && members[at] === undefined) continue
+    text += `${text === '' ? '' : ','}${keys === undefined ? '' : `${JSON.stringify(keys[at])}:`}${exact[at] ?? nativeTextOf(members[at])}`
   }
-  if (!isValueObject(value)) return JSON.stringify(value) ?? 'null'
-  for (const key of Object.keys(value))
-    if (value[key] !== undefined) text += `${text === '' ? '' : ','}${JSON.stringify(key)}:${stringifyValue(value[key])}`
-  return `{${text}}`
+  return isArray ? `[${text}]` : `{${text}}`
 }
 
-const isPadding = (code: number): boolean => code === 0 || code === 0x20 || code === 0x09 || code === 0x0a || code === 0x0d
+const isWhitespace = (code: number): boolean => code === 0x20 || code === 0x09 || code === 0x0a || code === 0x0d
+const isPadding = (code: number): boolean => code === 0 || isWhitespace(code)
 
 /** Parses natively, with the n-th exact number replaced by n * 10^16. No other number is that large, or it would be an exact one. */
 function parseLarge(text: string, { exactNumbers, offsets }: JsonScan): Value {

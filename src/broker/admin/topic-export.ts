@@ -109,10 +109,11 @@ export class TopicExport {
       bytes += batch.bytes.length
       for (cursor.reset(batch); batch.appendTimeMs >= fromMs && cursor.next(); await this.#share.enter())
         if (cursor.position >= from && cursor.position < until)
-          messages.push({
-            ...storedMessageOf({ id: log }, batch, cursor, decodeMessageProperties, Number.POSITIVE_INFINITY),
-            headers: batch.bytes.subarray(cursor.headersStart, cursor.headersEnd),
-          })
+          messages.push(
+            Object.assign(storedMessageOf({ id: log }, batch, cursor, decodeMessageProperties, Number.POSITIVE_INFINITY), {
+              headers: batch.bytes.subarray(cursor.headersStart, cursor.headersEnd),
+            }),
+          )
     }
     return { messages, bytes, next: this.#store.describe(log) === undefined ? end : Math.min(page.next, until) }
   }

@@ -18,7 +18,8 @@ export class RuleIndex {
 
   /** The matching rules in order. A rule with several patterns may appear more than once. */
   find(topic: string): readonly ClientRule[] {
-    const places = [...this.#always, ...this.#patterns.all(topic).map(({ place }) => place)]
-    return places.sort((a, b) => a - b).map((place) => this.#rules[place] as ClientRule)
+    const places = this.#patterns.all(topic).map(({ place }) => place)
+    const merged = this.#always.length === 0 ? places : places.concat(this.#always).sort((a, b) => a - b)
+    return merged.map((place) => this.#rules[place] as ClientRule)
   }
 }

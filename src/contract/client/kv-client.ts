@@ -124,6 +124,8 @@ export interface KvWatchRequest extends KvSpan {
   /** The first revision to report, which may be in the future. By default, only changes after the call. */
   readonly fromRevision?: KvRevision
   readonly previousValues?: boolean
+  /** The reader needs no 'progress' to resume from, so changes outside the span need not wake it. Always so in a tenant. */
+  readonly skipsProgress?: boolean
 }
 
 export interface KvEvent {

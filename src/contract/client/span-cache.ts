@@ -48,7 +48,7 @@ export class SpanCache<Value> {
       gte = keyAfter(must(items.at(-1), 'a page that is not the last has a pair').key)
     }
     // Later pages may be newer. The watch replays those changes, and ends with the same values.
-    void this.#follow(this.#kv.watch({ gte: this.#prefix, lt, fromRevision: first + 1 }), values)
+    void this.#follow(this.#kv.watch({ gte: this.#prefix, lt, fromRevision: first + 1, skipsProgress: true }), values)
     this.#current = values
     return values
   }

@@ -14,6 +14,9 @@ import { RequestProblem } from './route.ts'
 export const BODY_BYTES_MAX = 1024 * 1024
 export const DEPTH_MAX = 100
 const VALUES_MAX = 10_000
+/** Every number beyond the safe integers has 16 digits in a row, or an exponent. */
+const LARGE_NUMBER = /\d{16}|\d[eE]\+?\d/
+const NULL = Buffer.from('null')
 
 interface ReadOptions {
   readonly keepsExactNumbers?: boolean
@@ -22,7 +25,7 @@ interface ReadOptions {
 }
 
 /**
- * Ignores the content type: tools that send JSON often call it something else. The member named `verbatim` is returned as a Buffer of its JSON text, and
+ * Ignores the content type: tools that send JSON often call it something else. The member with the ASCII name `verbatim` is returned as a Buffer of its JSON text, and
  * only the limit on depth applies to it. Numbers that a double cannot hold are refused, or else become the exact numbers
  * of `base/value`. Rejects with RequestProblem or tooLarge.
  */
@@ -36,12 +39,13 @@ export async function readJson(
   if (bytes.length === 0) return undefined
   const outline = await outlineJson(bytes, { depthMax: DEPTH_MAX, membersMax: verbatim === undefined ? 0 : valuesMax }, share)
   if (outline.kind !== 'valid') throw problem(outline.reason)
-  const member = outline.members.findLast(({ name }) => name !== undefined && name.length < SLICE_BYTES && String(name) === `"${verbatim}"`)
+  const quoted = `"${verbatim}"`
+  const member = outline.members.findLast(({ name }) => name?.length === quoted.length && name.toString() === quoted)
   const { start = 0, end = 0, valueCount = 0 } = member ?? {}
   if (outline.valueCount - valueCount > valuesMax) throw tooLarge(`${valuesMax} JSON values`, verbatim)
   if (bytes.length - (end - start) > bytesMax) throw tooLarge(`${bytesMax} bytes`, verbatim)
   if (member === undefined || verbatim === undefined) return parse(bytes)
-  const others = parse(Buffer.concat([bytes.subarray(0, start), Buffer.from('null'), bytes.subarray(end)]))
+  const others = parse(Buffer.concat([bytes.subarray(0, start), NULL, bytes.subarray(end)]))
   return { ...(others as object), [verbatim]: bytes.subarray(start, end) }
 }
 
@@ -54,7 +58,8 @@ function parseExactly(json: Buffer): unknown {
 function parsePlainly(json: Buffer): unknown {
   const text = decodeUtf8(json)
   if (text === undefined) throw problem('expected JSON in UTF-8')
-  // Trimming removes a byte order mark.
+  // Trimming removes a byte order mark. A reviver makes parsing five times slower.
+  if (!LARGE_NUMBER.test(text)) return JSON.parse(text.trimStart())
   return JSON.parse(text.trimStart(), (name, value: unknown) => {
     if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER)
       throw problem(`the number at '${name}' is beyond ${Number.MAX_SAFE_INTEGER} and would be rounded: send it as a string`)

@@ -143,7 +143,7 @@ export class TopicSettingsService implements TopicSettingsClient {
     let seen = revision
     while (!this.#stopped) {
       try {
-        this.#watch = this.#kv.watch({ ...SPAN, fromRevision: seen + 1 })
+        this.#watch = this.#kv.watch({ ...SPAN, fromRevision: seen + 1, skipsProgress: true })
         for await (const message of this.#watch) {
           // A change counts as seen only after the read, so that the next watch repeats it if the read fails.
           if (message.kind !== 'progress') seen = Math.max(seen, await this.#notify())

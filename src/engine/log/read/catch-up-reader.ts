@@ -99,6 +99,8 @@ interface Progress extends Limits {
   at: Position
   /** The read has reached one of its limits. */
   full: boolean
+  /** The read has used the topic index. */
+  hasSought: boolean
 }
 
 export type ReadPlan = keyof PlanCounters
@@ -332,7 +334,10 @@ export class CatchUpReader {
       const sources = await reader.next(bytesLeft(progress))
       const base = sources[0]?.basePosition
       if (base === undefined) break
-      if (progress.full) {
+      // The index has led past a gap to a dense chunk, so plan again there. Only once, because each return costs a scan per topic.
+      const plansAgain = !progress.hasSought && base > progress.at && sources.length > DENSE_TOPICS
+      progress.hasSought = true
+      if (progress.full || plansAgain) {
         progress.at = Math.max(progress.at, base)
         return
       }
@@ -474,6 +479,7 @@ function begin(filters: FilterSet, from: Position, { bytesMax, recordsMax, count
     records: 0,
     at: from,
     full: false,
+    hasSought: false,
   }
 }
 

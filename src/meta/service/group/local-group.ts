@@ -25,13 +25,13 @@ export class LocalGroup<Raft extends Proposer = Proposer> implements GroupAccess
   #written: Partial<Record<keyof StateCounters, number>> = {}
 
   /** `signal` is that of the replica's state machine. */
-  constructor({ kv, crash }: Pick<Ports, 'kv' | 'crash'>, raft: Raft, signal: AppliedSignal) {
+  constructor({ kv, clock, crash }: Pick<Ports, 'kv' | 'clock' | 'crash'>, raft: Raft, signal: AppliedSignal) {
     this.id = raft.id
     this.raft = raft
     this.signal = signal
     this.keys = new GroupKeys(raft.id)
     this.kv = new ReplicaReads(kv, signal)
-    this.#retained = new RetainedSearcher(this.keys)
+    this.#retained = new RetainedSearcher(this.keys, this.kv, { clock, crash })
     this.#counterKeys = [
       ['epoch', this.keys.sessionCounter],
       ['retainedCount', this.keys.retainedCount],
@@ -42,7 +42,7 @@ export class LocalGroup<Raft extends Proposer = Proposer> implements GroupAccess
       if (signal.isReplacing || signal.replacements === replacements) return
       replacements = signal.replacements
       this.#written = {}
-      this.#retained.clear()
+      this.#retained.reload()
       this.loadCounters().catch(crash)
     }
     this.#stopListening = [signal.observeWrites((writes) => this.#onWrites(writes)), signal.listen(reloadAfterSnapshot), this.kv.close]
@@ -65,7 +65,7 @@ export class LocalGroup<Raft extends Proposer = Proposer> implements GroupAccess
   }
 
   searchRetained(search: RetainedSearch): Promise<Page> {
-    return this.kv.stableRead((kv) => this.#retained.search(kv, search))
+    return this.#retained.search(search)
   }
 
   async loadCounters(): Promise<void> {
@@ -76,6 +76,7 @@ export class LocalGroup<Raft extends Proposer = Proposer> implements GroupAccess
 
   /** Stops following the signal, which a later replica may reuse. */
   close(): void {
+    this.#retained.close()
     for (const stopListening of this.#stopListening) stopListening()
   }
 

@@ -5,12 +5,11 @@ import { must } from '#base/assert'
 import { unpinned } from '#base/binary/unpinned'
 import type { KvOperation, KvPair } from '#base/port/kv'
 import type { KvEvent, KvRevision, KvSpan } from '#contract/client/kv-client'
-import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import type { AppliedSignal } from '../../applied-signal.ts'
 import { type GroupKeys, isEventsKey, revisionOfEvents } from '../../codec/key.ts'
 import { decodeEvents, decodeKvHead, firstRevisionOf } from '../../codec/kv-codec.ts'
-import { tenantOfKey } from '../../codec/tenant-codec.ts'
 import type { StateReads } from '../replica-reads.ts'
+import { SpanIndex } from './span-index.ts'
 
 /** Cache and page limits. One revision has at most about 2 MiB of events. */
 const RECENT_MAX = 64
@@ -31,22 +30,21 @@ export type KvHistoryPage =
 
 /** A watcher that has examined all applied revisions. */
 export interface IdleWatcher {
-  /** Lies within one tenant, unless it begins in `default`. */
   readonly span: KvSpan
   readonly seen: KvRevision
-  /** Wakes a watcher of `default` even if its span is unchanged. */
-  readonly progressAt: KvRevision
+  /** A revision after `seen` that wakes the watcher even if its span is unchanged. */
+  readonly progressAt: KvRevision | undefined
   /** The span has not changed from `seen` up to and including `unchangedTo`. */
   wake(unchangedTo: KvRevision): void
 }
-
-export const isInSpan = (key: Buffer, { gte, lt }: KvSpan): boolean => key.compare(gte) >= 0 && (lt === undefined || key.compare(lt) < 0)
 
 export class KvHistory {
   readonly #kv: StateReads
   readonly #keys: GroupKeys
   readonly #stopListening: readonly (() => void)[]
-  readonly #idle = new Map<TenantId, Set<IdleWatcher>>()
+  readonly #idle = new SpanIndex<IdleWatcher>()
+  /** The idle watchers by `progressAt`. */
+  readonly #due = new Map<KvRevision, Set<IdleWatcher>>()
   /** Consecutive, the oldest first. */
   #recent: KvChange[] = []
   #recentBytes = 0
@@ -93,20 +91,21 @@ export class KvHistory {
 
   /** Wakes the watcher once, as soon as its span may have changed. */
   park(watcher: IdleWatcher): void {
-    if (this.#head === undefined || watcher.seen < this.#head) watcher.wake(watcher.seen)
+    const { seen, progressAt } = watcher
+    if (this.#head === undefined || seen < this.#head) watcher.wake(seen)
     else {
-      const tenant = tenantOfKey(watcher.span.gte)
-      this.#idle.set(tenant, (this.#idle.get(tenant) ?? new Set()).add(watcher))
+      this.#idle.add(watcher)
+      if (progressAt !== undefined) this.#due.set(progressAt, (this.#due.get(progressAt) ?? new Set()).add(watcher))
     }
   }
 
   /** Wakes the watcher now, if it is parked. */
   unpark(watcher: IdleWatcher, unchangedTo = watcher.seen): void {
-    const tenant = tenantOfKey(watcher.span.gte)
-    const watchers = this.#idle.get(tenant)
-    if (watchers?.delete(watcher) !== true) return
-    if (watchers.size === 0) this.#idle.delete(tenant)
-    watcher.wake(Math.max(watcher.seen, unchangedTo))
+    if (!this.#idle.delete(watcher)) return
+    const { seen, progressAt = 0 } = watcher
+    const due = this.#due.get(progressAt)
+    if (due?.delete(watcher) === true && due.size === 0) this.#due.delete(progressAt)
+    watcher.wake(Math.max(seen, unchangedTo))
   }
 
   #onWrites(writes: readonly KvOperation[]): void {
@@ -122,17 +121,13 @@ export class KvHistory {
   }
 
   #wakeConcerned({ revision, events }: KvChange): void {
-    const tenants = new Set([DEFAULT_TENANT, ...events.map(({ item }) => tenantOfKey(item.key))])
-    for (const tenant of tenants)
-      for (const watcher of this.#idle.get(tenant) ?? []) {
-        const isDue = tenant === DEFAULT_TENANT && revision >= watcher.progressAt
-        if (isDue || events.some(({ item }) => isInSpan(item.key, watcher.span))) this.unpark(watcher, revision - 1)
-      }
+    for (const { item } of events) for (const watcher of this.#idle.containing(item.key)) this.unpark(watcher, revision - 1)
+    for (const watcher of this.#due.get(revision) ?? []) this.unpark(watcher, revision - 1)
   }
 
   /** After revisions that were not observed, every watcher continues from the store. */
   #restart(): void {
-    for (const watchers of this.#idle.values()) for (const watcher of watchers) this.unpark(watcher, this.#head)
+    for (const watcher of this.#idle.all()) this.unpark(watcher, this.#head)
     this.#head = undefined
     this.#recent = []
     this.#recentBytes = 0

@@ -50,7 +50,7 @@ export class KvService extends GroupKv implements KvClient {
     const watches = tenantOfKey(request.gte) === DEFAULT_TENANT ? this.#watches : this.#tenantWatches
     if (watches === this.#watches && watches.size >= WATCHES_MAX)
       throw new PlatformError(ERROR_CODES.quotaExceeded, `this node has ${WATCHES_MAX} watches; try another`)
-    const watch = new KvWatcher(this.#history, request, {
+    const watch = new KvWatcher(this.#history, watches === this.#watches ? request : { ...request, skipsProgress: true }, {
       start: async () => {
         if (fromRevision !== undefined) return fromRevision - 1
         await this.#group.barrier()

@@ -286,7 +286,7 @@ export class KvTable<Entry> implements ClusterTable<Entry>, SerialTable<Entry>, 
   async #watchLoop(): Promise<void> {
     while (!this.#stopped) {
       try {
-        this.#watch = this.#kv.watch({ gte: this.#head, lt: this.#span.lt, fromRevision: this.#revision + 1 })
+        this.#watch = this.#kv.watch({ ...this.#span, fromRevision: this.#revision + 1, skipsProgress: true })
         // `for await` would keep a generator alive for each table of each tenant.
         for (let message = await this.#watch.next(); message !== undefined; message = await this.#watch.next()) {
           if (message.kind === 'compacted') await this.#load()

@@ -3,7 +3,8 @@
 
 import { assert } from '#base/assert'
 import type { KvEvent, KvRevision, KvWatch, KvWatchMessage, KvWatchRequest } from '#contract/client/kv-client'
-import { type IdleWatcher, isInSpan, type KvChange, type KvHistory } from './kv-history.ts'
+import type { IdleWatcher, KvChange, KvHistory } from './kv-history.ts'
+import { isInSpan } from './span-index.ts'
 
 /** Unrelated revisions after which a progress message is sent. Far fewer than the history retains, so that a reader can resume. */
 const PROGRESS_REVISIONS = 32
@@ -91,8 +92,9 @@ export class KvWatcher implements KvWatch {
     this.#page = page.changes
     this.#at = 0
     if (page.changes.length > 0 || this.#state === 'closed' || this.#options.failure() !== undefined) return undefined
+    const progressAt = this.#request.skipsProgress ? undefined : Math.max(seen + 1, this.#reported + PROGRESS_REVISIONS)
     this.#seen = await new Promise<KvRevision>((wake) => {
-      this.#idle = { span: this.#request, seen, progressAt: this.#reported + PROGRESS_REVISIONS, wake }
+      this.#idle = { span: this.#request, seen, progressAt, wake }
       this.#history.park(this.#idle)
     })
     return undefined

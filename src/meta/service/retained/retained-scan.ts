@@ -21,41 +21,34 @@ const AFTER_SERVER_TOPICS = '%'
 /** Whether every topic in the filter's key range matches, except those starting with '$' [MQTT-4.7.2-1]. */
 export const isSubtree = (filter: string): boolean => filter.indexOf('+') === -1 && filter.endsWith('#')
 
-/**
- * Visits each match after the topic `after` until `visit` returns false, and resolves with the number of other rows that it has read.
- * `count` is a page size hint. Writes may occur between pages.
- */
+/** Visits each match from the key `start` on, until `visit` returns false. `count` is a page size hint. Writes may occur between pages. */
 export async function scanRetained(
   kv: StateReads,
   keys: GroupKeys,
   tenant: string,
   filter: string,
-  after: string | undefined,
+  start: Buffer,
   count: number,
   visit: (topic: string, pair: KvPair) => boolean,
-): Promise<number> {
+): Promise<void> {
   const { gte, lt } = keys.retainedHeads(tenant, filter)
-  const resumed = after === undefined ? gte : keyAfter(keys.retainedHead(tenant, after))
   const tenantBytes = Buffer.byteLength(tenant)
   const levels = filter.split('/')
-  let from = Buffer.compare(resumed, gte) > 0 ? resumed : gte
+  let from = Buffer.compare(start, gte) > 0 ? start : gte
   let limit = Math.min(Math.max(count, PAGE_PAIRS_MIN), PAGE_PAIRS_MAX)
-  let skipped = 0
   while (Buffer.compare(from, lt) < 0) {
     const page = await kv.scan({ gte: from, lt, limit })
     let seekKey: Buffer | undefined
     let matched = false
     for (const pair of page) {
-      skipped++
       if (seekKey !== undefined && Buffer.compare(pair.key, seekKey) < 0) continue
       const topic = topicOfKey(pair.key, tenantBytes)
       if (matches(filter, topic)) {
         matched = true
-        skipped--
-        if (!visit(topic, pair)) return skipped
+        if (!visit(topic, pair)) return
       } else {
         const next = nextCandidate(levels, topic.split('/'))
-        if (next === undefined) return skipped
+        if (next === undefined) return
         const key = keys.retainedHead(tenant, next.levels.join('/'))
         seekKey = next.pastChildren ? Buffer.concat([key, AFTER_CHILDREN]) : key
       }
@@ -67,7 +60,6 @@ export async function scanRetained(
     from = didSeek && seekKey !== undefined ? seekKey : following
     limit = didSeek && !matched ? PAGE_PAIRS_MIN : Math.min(limit * 2, PAGE_PAIRS_MAX)
   }
-  return skipped
 }
 
 /** Bodies fetched per iterator step. The step starts at one and adapts to their size, to avoid reading far beyond the byte limit. */

@@ -1,148 +1,145 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds a replica's retained messages that match a filter. A scan that skips many rows pays for an index of the filter's shape, which
-// later searches use instead (D-4480).
+// Finds a replica's retained messages that match a filter. Their names are in memory, so a search reads only the rows that match
+// (D-4480). Names that are not loaded yet, or exceed the budget, are scanned in the store.
+import { sleep } from '#base/async/sleep'
+import { keyAfter } from '#base/binary/bytes'
+import { ignoreFailure } from '#base/error'
 import type { Kv, KvOperation, KvPair } from '#base/port/kv'
-import { matches } from '#base/topic-filter'
-import type { TenantId } from '#contract/record/tenant'
-import { type GroupKeys, indexedTableOf, tenantOfRow, topicOfKey } from '../../codec/key.ts'
+import type { Ports } from '#base/port/ports'
+import { type GroupKeys, indexedTableOf, type KeyRange } from '../../codec/key.ts'
 import { decodeHead } from '../../codec/retained-codec.ts'
 import { retainedNameOf } from '../../codec/tenant-codec.ts'
 import type { Page, RetainedSearch } from '../group/group-access.ts'
-import { RetainedIndex, shapeOf } from './retained-index.ts'
+import type { ReplicaReads } from '../replica-reads.ts'
 import { READ_BYTES } from './retained-lookups.ts'
+import { NameQuery, RetainedNames } from './retained-names.ts'
 import { scanRetained, scanSubtree } from './retained-scan.ts'
 
-/** A scan that skips fewer rows is about as fast as an index. */
-const SKIPPED_MIN = 64
-/** Every retained write is matched against its tenant's indexes. */
-const INDEXES_MAX = 64
-/** About 300,000 topics. */
-const BYTES_MAX = 16 << 20
+/** About 1.5 million topics like `fleet/123456/status`. */
+const BYTES_MAX = 32 << 20
+const LOAD_PAIRS = 1000
 
-interface Slot {
-  readonly tenant: TenantId
-  /** Undefined if it has exceeded the budget by itself. */
-  index: RetainedIndex | undefined
-  state: 'partial' | 'filling' | 'complete'
-  /** The last topic that filling has reached. */
-  filledTo: string | undefined
-}
+type Replica = Pick<ReplicaReads, 'stableRead'>
 
 export class RetainedSearcher {
   readonly #keys: GroupKeys
+  readonly #table: KeyRange
+  readonly #replica: Replica
+  readonly #ports: Pick<Ports, 'clock' | 'crash'>
   readonly #bytesMax: number
-  /** The least recently used first. */
-  readonly #slots = new Map<string, Slot>()
+  #names: RetainedNames
+  /** While a page is being loaded: the changes that it may have missed. */
+  #missed: Map<string, boolean> | undefined
+  #isLoading = false
+  #isClosed = false
 
-  constructor(keys: GroupKeys, bytesMax = BYTES_MAX) {
+  /** Starts loading the names in the background. */
+  constructor(keys: GroupKeys, replica: Replica, ports: Pick<Ports, 'clock' | 'crash'>, bytesMax = BYTES_MAX) {
     this.#keys = keys
+    this.#table = keys.table('retainedHead')
+    this.#replica = replica
+    this.#ports = ports
     this.#bytesMax = bytesMax
+    this.#names = new RetainedNames(bytesMax)
+    this.#loadIfDue()
   }
 
-  async search(kv: Kv, search: RetainedSearch): Promise<Page> {
+  search(search: RetainedSearch): Promise<Page> {
+    this.#loadIfDue()
+    return this.#replica.stableRead((kv) => (search.readsBodies ? this.#searchBodies(kv, search) : this.#searchHeads(kv, search)))
+  }
+
+  onWrites(writes: readonly KvOperation[]): void {
+    for (const { key, value } of writes) {
+      if (indexedTableOf(key) !== 'retainedHead') continue
+      const [name, isPresent] = [this.#nameOf(key), value !== undefined && !decodeHead(value).removed]
+      this.#names.set(name, isPresent)
+      this.#missed?.set(name, isPresent)
+    }
+  }
+
+  /** Call when the state has been replaced. */
+  reload(): void {
+    this.#names = new RetainedNames(this.#bytesMax)
+    this.#loadIfDue()
+  }
+
+  close(): void {
+    this.#isClosed = true
+  }
+
+  async #searchBodies(kv: Kv, { tenant, filter, after, count }: RetainedSearch): Promise<Page> {
+    const pairs: KvPair[] = []
+    const limit = { count, bytes: READ_BYTES }
+    const isLast = await scanSubtree(kv, this.#keys, retainedNameOf(tenant), filter, after, limit, (_topic, pair) => pairs.push(pair))
+    return { pairs, isLast }
+  }
+
+  async #searchHeads(kv: Kv, search: RetainedSearch): Promise<Page> {
     const { filter, after, count, nowMs } = search
     const tenant = retainedNameOf(search.tenant)
     const pairs: KvPair[] = []
-    if (search.readsBodies) {
-      const limit = { count, bytes: READ_BYTES }
-      return { pairs, isLast: await scanSubtree(kv, this.#keys, tenant, filter, after, limit, (_topic, pair) => pairs.push(pair)) }
-    }
     const collect = (pair: KvPair): boolean => {
       const { removed, dueMs } = decodeHead(pair.value)
       if (!removed && (dueMs === 0 || dueMs > nowMs)) pairs.push(pair)
       return pairs.length < count
     }
-    const slot = this.#use(idOf(search))
-    if (slot?.index !== undefined && slot.state === 'complete') await this.#visitIndexed(kv, slot.index, search, collect)
-    else {
-      const skipped = await scanRetained(kv, this.#keys, tenant, filter, after, count, (_topic, pair) => collect(pair))
-      if (skipped > SKIPPED_MIN + pairs.length) await this.#fill(kv, search, 2 * skipped)
+    const range = this.#keys.retainedHeads(tenant, filter)
+    const resumed = after === undefined ? range.gte : keyAfter(this.#keys.retainedHead(tenant, after))
+    const [query, lt] = [new NameQuery(tenant, filter), this.#nameOf(range.lt)]
+    let from = this.#nameOf(resumed.compare(range.gte) > 0 ? resumed : range.gte)
+    while (from < lt && from < this.#names.end) {
+      const { names, next } = this.#names.search(query, from, lt, count - pairs.length)
+      const keys = names.slice(0, count - pairs.length).map((name) => this.#keyOf(name))
+      from = names[keys.length] ?? next
+      const values = keys.length === 0 ? [] : await kv.getMany(keys)
+      for (const [at, value] of values.entries())
+        if (value !== undefined && !collect({ key: keys[at] as Buffer, value })) return { pairs, isLast: false }
+      if (keys.length === 0 && from < lt) await sleep(this.#ports.clock, 0)
     }
+    if (from < lt) await scanRetained(kv, this.#keys, tenant, filter, this.#keyOf(from), count, (_topic, pair) => collect(pair))
     return { pairs, isLast: pairs.length < count }
   }
 
-  onWrites(writes: readonly KvOperation[]): void {
-    if (this.#slots.size === 0) return
-    for (const { key, value } of writes) {
-      if (indexedTableOf(key) !== 'retainedHead') continue
-      const tenant = tenantOfRow(key)
-      const topic = topicOfKey(key, Buffer.byteLength(retainedNameOf(tenant)))
-      for (const { tenant: owner, index } of this.#slots.values()) {
-        if (owner !== tenant || index === undefined || !matches(index.shape, topic)) continue
-        if (value === undefined || decodeHead(value).removed) index.delete(topic)
-        else index.add(topic)
-      }
-    }
-    this.#evict()
+  /** Names that have exceeded the budget are loaded again once half of it is free. After a failed read, the next search retries. */
+  #loadIfDue(): void {
+    if (this.#isLoading || this.#names.isComplete || this.#names.bytes > this.#bytesMax / 2) return
+    this.#load().catch(ignoreFailure).catch(this.#ports.crash)
   }
 
-  /** Call when the state has been replaced. */
-  clear(): void {
-    this.#slots.clear()
-  }
-
-  /** An index can list a topic that was deleted while it was filled, so the store has the last word. */
-  async #visitIndexed(kv: Kv, index: RetainedIndex, search: RetainedSearch, visit: (pair: KvPair) => boolean): Promise<void> {
-    const tenant = retainedNameOf(search.tenant)
-    for (let { after } = search; ; ) {
-      const topics = index.matches(search.filter, after, search.count)
-      if (topics.length === 0) return
-      const keys = topics.map((topic) => this.#keys.retainedHead(tenant, topic))
-      const values = await kv.getMany(keys)
-      for (const [at, key] of keys.entries()) {
-        const value = values[at]
-        if (value !== undefined && !visit({ key, value })) return
-      }
-      after = topics.at(-1)
-    }
-  }
-
-  /** Adds up to `rowsMax` rows to the index of the search's shape. */
-  async #fill(kv: Kv, search: RetainedSearch, rowsMax: number): Promise<void> {
-    const { tenant, filter } = search
-    const id = idOf(search)
-    const slot = this.#slots.get(id) ?? { tenant, index: new RetainedIndex(filter), state: 'partial', filledTo: undefined }
-    const { index } = slot
-    if (index === undefined || slot.state !== 'partial') return
-    this.#slots.set(id, slot)
-    slot.state = 'filling'
-    let rows = 0
-    let isCut = false
+  async #load(): Promise<void> {
+    this.#isLoading = true
     try {
-      await scanRetained(kv, this.#keys, retainedNameOf(tenant), index.shape, slot.filledTo, rowsMax, (topic, { value }) => {
-        if (!decodeHead(value).removed) index.add(topic)
-        slot.filledTo = topic
-        isCut = ++rows >= rowsMax || index.bytes > this.#bytesMax
-        return !isCut
-      })
+      for (let hasRoom = true; hasRoom && !this.#isClosed && !this.#names.isComplete; ) hasRoom = await this.#loadPage()
     } finally {
-      slot.state = 'partial'
-    }
-    if (!isCut) slot.state = 'complete'
-    this.#evict()
-  }
-
-  #use(id: string): Slot | undefined {
-    const slot = this.#slots.get(id)
-    if (slot !== undefined && this.#slots.delete(id)) this.#slots.set(id, slot)
-    return slot
-  }
-
-  #evict(): void {
-    let bytes = 0
-    for (const slot of this.#slots.values()) {
-      if (slot.index !== undefined && slot.index.bytes > this.#bytesMax) slot.index = undefined
-      bytes += slot.index?.bytes ?? 0
-    }
-    for (const [id, { index }] of this.#slots) {
-      if (bytes <= this.#bytesMax && this.#slots.size <= INDEXES_MAX) return
-      this.#slots.delete(id)
-      bytes -= index?.bytes ?? 0
+      this.#missed = undefined
+      this.#isLoading = false
     }
   }
-}
 
-function idOf({ tenant, filter }: RetainedSearch): string {
-  const { shape, positions } = shapeOf(filter)
-  return `${tenant} ${positions} ${shape}`
+  /** Returns whether the budget allows another page. */
+  async #loadPage(): Promise<boolean> {
+    const [names, from, missed] = [this.#names, this.#names.end, new Map<string, boolean>()]
+    this.#missed = missed
+    const pairs = await this.#replica.stableRead(async (kv) => {
+      // Unlike a scan, an iterator that meets a corrupt table does not end the process.
+      const iterator = kv.iterate({ gte: this.#keyOf(from), lt: this.#table.lt, limit: LOAD_PAIRS })
+      return await iterator.next(LOAD_PAIRS).finally(() => iterator.close())
+    })
+    if (names !== this.#names) return true
+    if (names.end !== from) return false
+    const last = pairs.at(-1)
+    const present = pairs.filter(({ value }) => !decodeHead(value).removed).map(({ key }) => this.#nameOf(key))
+    const hasRoom = names.extend(present, last && this.#nameOf(keyAfter(last.key)))
+    for (const [name, isPresent] of missed) names.set(name, isPresent)
+    return hasRoom
+  }
+
+  #nameOf(key: Buffer): string {
+    return key.toString('latin1', this.#table.gte.length)
+  }
+
+  #keyOf(name: string): Buffer {
+    return Buffer.from(this.#table.gte.toString('latin1') + name, 'latin1')
+  }
 }

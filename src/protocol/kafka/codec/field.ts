@@ -15,14 +15,25 @@ const SLICE_ELEMENTS = 64
 
 type SlicedWrite<Written> = (writer: WireWriter, value: Written) => Sliced<void>
 
+type Versions = readonly [first: number, last: number]
+const ALL_VERSIONS: Versions = [0, Number.POSITIVE_INFINITY]
+
 /** `Read` is what is read, `Written` what may be written. */
 export class Field<Read, Written = Read> {
   readonly read: (reader: WireReader) => Read
   readonly write: (writer: WireWriter, value: Written) => void
   /** A `write` that yields to the event loop. Set for arrays and fields that may contain them. */
   readonly writeSliced: SlicedWrite<Written> | undefined
+  /** The versions that have the field. */
+  readonly versions: Versions
 
-  constructor(read: (reader: WireReader) => Read, write: (writer: WireWriter, value: Written) => void, writeSliced?: SlicedWrite<Written>) {
+  constructor(
+    read: (reader: WireReader) => Read,
+    write: (writer: WireWriter, value: Written) => void,
+    writeSliced?: SlicedWrite<Written>,
+    versions = ALL_VERSIONS,
+  ) {
+    this.versions = versions
     this.read = read
     this.write = write
     this.writeSliced = writeSliced
@@ -52,6 +63,7 @@ export class Field<Read, Written = Read> {
         function* (writer, value) {
           if (writer.version >= first && writer.version <= last) yield* writeSliced(writer, value === undefined ? fallback : value)
         },
+      [first, last],
     )
   }
 }
@@ -60,6 +72,7 @@ interface AnyField {
   readonly read: (reader: WireReader) => unknown
   readonly write: (writer: WireWriter, value: never) => void
   readonly writeSliced: SlicedWrite<never> | undefined
+  readonly versions: Versions
 }
 
 /** Fields in the order in which they are on the wire. */
@@ -137,7 +150,7 @@ export function nullableArray<Read, Written>(element: Field<Read, Written>): Fie
     },
     (writer, elements) => {
       writer.length(elements === null ? -1 : elements.length)
-      for (const value of elements ?? []) element.write(writer, value)
+      if (elements !== null) for (let at = 0; at < elements.length; at++) element.write(writer, elements[at] as Written)
     },
     function* (writer, elements) {
       writer.length(elements === null ? -1 : elements.length)
@@ -158,23 +171,32 @@ export function array<Read, Written>(element: Field<Read, Written>): Field<reado
 }
 
 export function struct<S extends Shape>(shape: S): Field<ReadShape<S>, WrittenShape<S>> {
-  const fields = Object.entries(shape)
+  const fields = Object.entries(shape).map(([name, { read, write, writeSliced, versions }]) => ({
+    name,
+    read,
+    write,
+    writeSliced,
+    versions,
+  }))
+  const byVersion: (typeof fields)[] = []
+  const fieldsIn = (version: number): typeof fields =>
+    (byVersion[version] ??= fields.filter(({ versions: [first, last] }) => version >= first && version <= last))
   return new Field<ReadShape<S>, WrittenShape<S>>(
     (reader) => {
       const value: Record<string, unknown> = {}
-      for (const [name, field] of fields) value[name] = field.read(reader)
+      for (const { name, read } of fields) value[name] = read(reader)
       reader.skipTags()
       return value as ReadShape<S>
     },
     (writer, value) => {
-      for (const [name, field] of fields) field.write(writer, (value as Readonly<Record<string, never>>)[name] as never)
+      for (const { name, write } of fieldsIn(writer.version)) write(writer, (value as Readonly<Record<string, never>>)[name] as never)
       writer.noTags()
     },
     function* (writer, value) {
-      for (const [name, field] of fields) {
+      for (const { name, write, writeSliced } of fieldsIn(writer.version)) {
         const member = (value as Readonly<Record<string, never>>)[name] as never
-        if (field.writeSliced === undefined) field.write(writer, member)
-        else yield* field.writeSliced(writer, member)
+        if (writeSliced === undefined) write(writer, member)
+        else yield* writeSliced(writer, member)
       }
       writer.noTags()
     },

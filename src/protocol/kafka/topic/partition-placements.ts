@@ -29,6 +29,27 @@ type Candidates = Pick<Brokers, 'live' | 'pick'>
 
 type PlacedTopics = Pick<KafkaTopics, 'logOf'> & { readonly homes: Pick<PartitionHomes, 'homeOf'> }
 
+/** A placement with the inputs that it depends on, besides its leader. */
+interface Computed {
+  readonly node: number
+  readonly factor: number | undefined
+  readonly replicas: readonly number[]
+  readonly placement: PartitionPlacement
+}
+
+/** What one response knows of its client, and has computed so far. */
+interface View {
+  readonly near: readonly number[]
+  readonly listed: Candidates
+  /** By leader. */
+  readonly known: Map<number, readonly Computed[]>
+}
+
+/** Searching more placements of one leader would cost more than computing one. */
+const SIMILAR_MAX = 16
+
+const isSame = (a: readonly number[], b: readonly number[]): boolean => a.length === b.length && a.every((node, at) => node === b[at])
+
 const atHome = (home: number, { live }: Candidates): PartitionPlacement =>
   live.includes(home)
     ? { leader: home, replicas: [home], inSync: [home], offline: [] }
@@ -53,17 +74,25 @@ export class PartitionPlacements {
     return Math.min(wanted ?? this.#context.config().engine.defaultReplicas, this.#engines().length)
   }
 
-  /** The placements of all partitions. Those that share a log have the same one, which is computed once. */
-  allOf(topic: KnownTopic, near: readonly number[] = [], listed: Candidates = this.#brokers): (partition: number) => PartitionPlacement {
-    if (topic.shared === undefined) return (partition) => this.of(topic, partition, near, listed)
-    const byLog = Array.from({ length: Math.min(topic.shared.logs, topic.partitionCount) }, (_, index) =>
-      this.of(topic, index, near, listed),
-    )
-    return (partition) => byLog[partition % byLog.length] as PartitionPlacement
+  /** `listed` are the brokers with the client's listener. */
+  of(topic: KnownTopic, index: number, listed: Candidates = this.#brokers): PartitionPlacement {
+    return this.#place(topic, index, { near: [], listed, known: new Map() })
   }
 
-  /** `near` are the brokers of the client's zone, one of which is named as the leader. `listed` are those with its listener. */
-  of(topic: KnownTopic, index: number, near: readonly number[] = [], listed: Candidates = this.#brokers): PartitionPlacement {
+  /**
+   * Returns a function that gives the placements of all partitions of a topic. Few of them differ, so each is computed once, and the
+   * function must not be kept beyond this turn of the event loop. One of `near`, the brokers of the client's zone, is named as the leader.
+   */
+  survey(near: readonly number[], listed: Candidates): (topic: KnownTopic) => (partition: number) => PartitionPlacement {
+    const view = { near, listed, known: new Map() }
+    return (topic) => {
+      if (topic.shared === undefined) return (partition) => this.#place(topic, partition, view)
+      const byLog = Array.from({ length: Math.min(topic.shared.logs, topic.partitionCount) }, (_, index) => this.#place(topic, index, view))
+      return (partition) => byLog[partition % byLog.length] as PartitionPlacement
+    }
+  }
+
+  #place(topic: KnownTopic, index: number, { near, listed, known }: View): PartitionPlacement {
     const partition = topic.shared === undefined ? index : index % topic.shared.logs
     const { live } = this.#brokers
     const log = this.#topics.logOf(topic, partition)
@@ -73,12 +102,22 @@ export class PartitionPlacements {
     const preferred = this.#workerOf(node, topic, partition) ?? node
     const leader = listed.live.includes(preferred) ? preferred : inTurn(listed, topic, partition)
     if (topic.isInMemory) return atHome(this.#topics.homes.homeOf(topic, index) ?? leader, listed)
-    if (log === undefined || place === undefined || place.replicas.length === 0) return this.#ofUnwritten(topic, leader, node)
     // Tools take the first replica for the preferred leader, and verify a reassignment by the order of the replicas.
-    const assignment = this.#context.placement?.().assignmentOf(log)
-    const order = assignment?.isPinned === true ? assignment.voters : [node]
+    const assignment = log === undefined ? undefined : this.#context.placement?.().assignmentOf(log)
+    const replicas = place?.replicas ?? []
+    if (replicas.length > 0 && assignment?.isPinned === true) return this.#ofWritten(replicas, leader, assignment.voters)
+    const similar = known.get(leader) ?? []
+    const same = similar.find((other) => other.node === node && other.factor === topic.replicas && isSame(other.replicas, replicas))
+    if (same !== undefined) return same.placement
+    const placement = replicas.length === 0 ? this.#ofUnwritten(topic, leader, node) : this.#ofWritten(replicas, leader, [node])
+    if (similar.length < SIMILAR_MAX) known.set(leader, [...similar, { node, factor: topic.replicas, replicas, placement }])
+    return placement
+  }
+
+  /** The replicas in `order` come first. */
+  #ofWritten(unordered: readonly number[], leader: number, order: readonly number[]): PartitionPlacement {
     const rankOf = (replica: number): number => (order.includes(replica) ? order.indexOf(replica) : order.length)
-    const replicas = place.replicas.toSorted((a, b) => rankOf(a) - rankOf(b) || a - b)
+    const replicas = unordered.toSorted((a, b) => rankOf(a) - rankOf(b) || a - b)
     const offline = this.#offlineOf(replicas)
     return { leader, replicas, inSync: replicas.filter((replica) => !offline.includes(replica)), offline }
   }

@@ -79,6 +79,20 @@ test('all other patterns match as in JavaScript', () => {
   )
 })
 
+test('only short input to an anchored sequence with one variable repetition is matched natively', (context) => {
+  const isNative = (source: string, text: string): boolean => {
+    const regex = compiled(source)
+    const native = context.mock.method(RegExp.prototype, 'test')
+    const found = regex.test(text)
+    native.mock.restore()
+    assert.equal(found, regex.match(text) !== undefined, source)
+    return native.mock.calls.some((call) => (call.this as RegExp).source === source)
+  }
+  for (const source of ['^meter-[0-9]+$', '^[a-z]{1,9}-\\d{2}', '^.*7$']) assert.ok(isNative(source, 'meter-17'), source)
+  for (const source of ['a+$', '^a*a*$', '^(a+)+$', '^a|a+$', '^a\\_']) assert.ok(!isNative(source, 'aaa_'), source)
+  assert.ok(!isNative('^a+$', 'a'.repeat(2000)))
+})
+
 test('classes, escapes and counts have the meaning that JavaScript gives them', () => {
   const texts = [...'a-5\0\t\n\v\r \x85\xa0é\u1680\u200a\u200b\u2028\u3000\ufeff\\', 'aa', 'a\n']
   for (const source of String.raw`. \s \S [\s] [^\s] [^\S] [\s-a] [\d-a] [.] [\\s] \w \u00e9 [\x00-\t] a{02} a`.split(' ')) {

@@ -15,6 +15,18 @@ it('JSON is written back as it was read', () => {
     assert.ok('error' in parseValue(sent))
 })
 
+it('each part without exact numbers is written by one call of JSON.stringify', (context) => {
+  const plain = { a: [1, { b: 'x', c: undefined }, undefined], at: new Date(0) }
+  const text = JSON.stringify(plain)
+  const native = context.mock.method(JSON, 'stringify')
+
+  assert.equal(stringifyValue(plain), text)
+  assert.equal(stringifyValue([plain, [new ExactNumber('1.0'), 2n]]), `[${text},[1.0,2]]`)
+
+  assert.equal(native.mock.callCount(), 2)
+  assert.equal(stringifyValue({ a: undefined, b: [undefined, 1n], c: null }), '{"b":[null,1],"c":null}')
+})
+
 it('a number is converted exactly or not at all', () => {
   for (const [text, ...expected] of [
     ['21.0', '21.0', 21n, 21],

@@ -96,7 +96,7 @@ async function pageOf(
     const partitions = Array.from({ length }, (_, at) => ({
       index: first + at,
       leaderEpoch: topics.epochs.current,
-      ...places.of(topic, first + at, [], listed),
+      ...places.of(topic, first + at, listed),
     }))
     results.push({ name, id: topic.id, isInternal: topic.isInternal === true, partitions, operations: topicOperations(permissions, topic) })
     left -= length

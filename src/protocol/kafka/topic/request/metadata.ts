@@ -96,12 +96,7 @@ function answerNow(deps: TopicDeps, request: Request, call: Call): Response | Pr
   // Version 0 has no null: there an empty list asks for all.
   if (request.topics === null || (call.version === 0 && request.topics.length === 0)) {
     const seen = topics.listed().filter(({ name, filter }) => call.caller.permissions.can('describe', 'topic', name, filter))
-    return respond(
-      deps,
-      request,
-      call,
-      seen.map((topic) => describe(deps, request, call, topic)),
-    )
+    return respond(deps, request, call, seen.map(describerOf(deps, request, call)))
   }
   return answerNamed(deps, request, call, request.topics)
 }
@@ -181,7 +176,7 @@ async function resolveMissing(
 function answerFor(deps: TopicDeps, request: Request, call: Call, wanted: RequestedTopic, error: KafkaError | undefined): TopicResult {
   const topic = find(deps, wanted)
   if (topic !== undefined && call.caller.permissions.can('describe', 'topic', topic.name, topic.filter))
-    return describe(deps, request, call, topic)
+    return describerOf(deps, request, call)(topic)
   const unknown = isById(wanted) ? KAFKA_ERROR.unknownTopicId : KAFKA_ERROR.unknownTopicOrPartition
   return {
     error: topic === undefined ? (error ?? refusalOf(call, wanted) ?? unknown) : KAFKA_ERROR.topicAuthorizationFailed,
@@ -198,25 +193,30 @@ const operationsOfMissing = (call: Call, wanted: RequestedTopic, hidden: KnownTo
     ? 0
     : topicOperations(call.caller.permissions, { name: wanted.name ?? '' })
 
-function describe(
+/** The returned function must not be kept beyond this turn of the event loop. */
+function describerOf(
   { topics, places, brokers }: TopicDeps,
   { wantsTopicOperations }: Request,
   { caller, clientId }: Call,
-  topic: KnownTopic,
-): TopicResult {
+): (topic: KnownTopic) => TopicResult {
   const listed = brokers.withListener(caller.listener)
-  const placeOf = places.allOf(topic, brokersNamedBy(listed, clientId), listed)
+  const placesOf = places.survey(brokersNamedBy(listed, clientId), listed)
   const leaderEpoch = topics.epochs.current
-  return {
-    error: KAFKA_ERROR.none,
-    name: topic.name,
-    id: topic.id,
-    isInternal: topic.isInternal === true,
-    partitions: Array.from({ length: topic.partitionCount }, (_, index) => {
+  return (topic) => {
+    const placeOf = placesOf(topic)
+    const partitions: TopicResult['partitions'][number][] = []
+    for (let index = 0; index < topic.partitionCount; index++) {
       const { error = KAFKA_ERROR.none, leader, replicas, inSync, offline } = placeOf(index)
-      return { error, index, leaderEpoch, leader, replicas, inSync, offline }
-    }),
-    operations: wantsTopicOperations ? topicOperations(caller.permissions, topic) : OPERATIONS_OMITTED,
+      partitions.push({ error, index, leaderEpoch, leader, replicas, inSync, offline })
+    }
+    return {
+      error: KAFKA_ERROR.none,
+      name: topic.name,
+      id: topic.id,
+      isInternal: topic.isInternal === true,
+      partitions,
+      operations: wantsTopicOperations ? topicOperations(caller.permissions, topic) : OPERATIONS_OMITTED,
+    }
   }
 }
 

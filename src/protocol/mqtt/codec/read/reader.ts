@@ -419,12 +419,15 @@ export class PacketReader {
     else this.#append(chunk, 0, chunk.length)
   }
 
-  /** Adds a copy of bytes to what is carried. Grows by doubling, so that many small chunks cost as little as one. */
+  /** Adds a copy of bytes to what is carried. Grows by doubling, so that many small chunks cost as little as one, but not beyond a lone packet. */
   #append(bytes: Buffer, start: number, end: number): void {
     const size = this.#carryEnd - this.#carryStart
     const needed = size + end - start
     if (this.#carryStart > 0 || needed > this.#carry.length) {
-      const larger = Buffer.allocUnsafeSlow(Math.max(CARRY_SIZE_MIN, needed, 2 * size))
+      const head = size > 0 ? this.unread : bytes.subarray(start, end)
+      const packetSize = frameSize(head, head.length)
+      const capacity = packetSize >= needed ? Math.min(packetSize, 2 * needed) : Math.max(needed, 2 * size)
+      const larger = Buffer.allocUnsafeSlow(Math.max(CARRY_SIZE_MIN, capacity))
       this.#carry.copy(larger, 0, this.#carryStart, this.#carryEnd)
       this.#carry = larger
       this.#carryStart = 0

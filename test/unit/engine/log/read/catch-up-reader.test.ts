@@ -153,6 +153,28 @@ for (const { storage, log: LOG } of STORED_LOGS) {
       assert.ok(node.kv.pairsRead < 250, `${node.kv.pairsRead} pairs read`)
     })
 
+    test('D6: topics that fill the log after a gap are read chunk by chunk', async (context) => {
+      const node = await EngineNode.start({ tailBytes: 0 })
+      await node.write(LOG, [{ topic: 'noise' }])
+      await node.flush()
+      for (let round = 0; round < 40; round++) {
+        await node.write(
+          LOG,
+          Array.from({ length: 25 }, (_, at) => ({ topic: `busy/${at}` })),
+        )
+        await node.flush()
+      }
+      const scan = context.mock.method(node.kv, 'scan')
+
+      const { batches } = await node.engine.defaultTenant.read({ log: LOG, from: 0, filters: ['busy/#'], bytesMax: 1 << 20 })
+
+      assert.deepEqual(
+        recordsOf(batches).map(({ position }) => position),
+        Array.from({ length: 1000 }, (_, at) => at + 1),
+      )
+      assert.ok(scan.mock.callCount() < 2 * 25, `${scan.mock.callCount()} scans`)
+    })
+
     test('D6: a topic without records after the cursor costs nothing', async () => {
       const node = await EngineNode.start({ tailBytes: 0 })
       await node.write(LOG, [{ topic: 'a' }])

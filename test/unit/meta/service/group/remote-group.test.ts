@@ -35,7 +35,7 @@ const pipe = (to: () => DuplexListener, sizes: number[] = []): RpcDuplex => ({
 async function setUp() {
   const node = await createMetaNode()
   const raft = Object.assign(must(node.data[0], 'one group'), { term: 1 })
-  const local = new LocalGroup({ kv: node.kv, crash: assert.fail }, raft, must(node.dataSignals[0], 'one group'))
+  const local = new LocalGroup({ kv: node.kv, clock: node.clock, crash: assert.fail }, raft, must(node.dataSignals[0], 'one group'))
   const server = new GroupServer()
   server.add({ local, machine: createMetaMachine('data', raft.id, 0, 1, node.kv) })
   const accept = must(server.rpcService().duplex?.get(wire.GROUP_METHOD), 'the method exists')

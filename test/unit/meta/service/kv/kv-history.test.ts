@@ -6,6 +6,7 @@ import type { KvRange } from '#base/port/kv'
 import { AppliedSignal } from '#meta'
 import { GroupKeys } from '../../../../../src/meta/codec/key.ts'
 import { encodeEvents, encodeKvHead, type KvHead } from '../../../../../src/meta/codec/kv-codec.ts'
+import { keyPrefixOf } from '../../../../../src/meta/codec/tenant-codec.ts'
 import { KvHistory } from '../../../../../src/meta/service/kv/kv-history.ts'
 import { MemoryKv } from '../../memory-kv.ts'
 
@@ -80,6 +81,34 @@ describe('the history of the key-value table', () => {
     signal.raise([changeOf(4, 'x')])
     assert.deepEqual(woken, ['b 1', 'a 3', 'c 3'])
     assert.ok(reads.every(({ mock }) => mock.callCount() === 0))
+  })
+
+  it('examines no other watcher, among 1,000 tenants with 25 tables each', async () => {
+    const signal = new AppliedSignal()
+    const history = new KvHistory(new HistoryKv(), KEYS, signal)
+    await history.read(1)
+    const keyOf = (tenant: number, key: string) => Buffer.concat([keyPrefixOf(tenant), Buffer.from(key)])
+    const [examined, woken] = [new Set<string>(), new Set<string>()]
+    for (let tenant = 0; tenant < 1000; tenant++)
+      for (const table of 'abcdefghijklmnopqrstuvwxy')
+        history.park({
+          get span() {
+            examined.add(`${tenant} ${table}`)
+            return { gte: keyOf(tenant, `table/${table}.`), lt: keyOf(tenant, `table/${table}0`) }
+          },
+          seen: 0,
+          progressAt: undefined,
+          wake: () => woken.add(`${tenant} ${table}`),
+        })
+    examined.clear()
+
+    for (let revision = 1; revision <= 100; revision++) {
+      const key = revision % 2 === 0 ? keyOf(0, 'table/c/entry') : keyOf(500, 'table/d/entry')
+      signal.raise([{ key: KEYS.kvEvents(revision), value: encodeEvents([{ key, pair: undefined, previous: undefined }]) }])
+    }
+
+    assert.deepEqual([...woken], ['500 d', '0 c'])
+    assert.deepEqual(examined, woken)
   })
 
   it('wakes every watcher if a batch compacts its own revisions', async () => {

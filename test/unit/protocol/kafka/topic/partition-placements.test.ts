@@ -61,6 +61,26 @@ describe('partition metadata', () => {
     }
   })
 
+  it('computes equal placements once per survey, and tells unequal ones apart', () => {
+    const brokers = { live: [1, 2, 3], workers: new Map(), pick: () => 1 }
+    const replicaSetOf = (log: number) => ({ leader: 1 + (log % 2), replicas: [1, 2, log % 3 === 0 ? 3 : 4] })
+    const places = new PartitionPlacements(
+      { config: () => CONFIG, roster: undefined, placement: undefined, partitions: { replicaSetOf } },
+      { logOf: (_, index) => (index < 500 ? index : undefined), homes: NO_HOMES },
+      brokers,
+    )
+    const placesOf = places.survey([], brokers)
+    const partitions = [1, 3].flatMap((replicas) => Array.from({ length: 1000 }, (_, index) => [{ ...TOPIC, replicas }, index] as const))
+
+    const surveyed = partitions.map(([topic, index]) => placesOf(topic)(index))
+
+    assert.deepEqual(
+      surveyed,
+      partitions.map(([topic, index]) => places.of(topic, index)),
+    )
+    assert.equal(new Set(surveyed).size, 2 * (4 + 3))
+  })
+
   it("names a live broker while the log's leader is missing or down", () => {
     for (const leader of [undefined, 1]) {
       assert.deepEqual(placeOf([2, 3], { leader, replicas: [1, 2, 3] }), { leader: 3, replicas: [3, 1, 2], inSync: [3, 2], offline: [1] })

@@ -273,6 +273,18 @@ test('A slowly sent large packet uses memory for the bytes received, not its dec
   assert.equal(recorder.calls.length, 0)
 })
 
+test('A large packet is collected in a buffer of its own size, after one smaller one', () => {
+  const recorder = connected(4)
+  const packet = Buffer.concat([bytesOf(`30 80 80 10 ${text('t')}`), Buffer.alloc(256 * 1024 - 3)])
+  const capacities = new Set<number>()
+  for (let at = 0; at < packet.length; at += 64 * 1024) {
+    recorder.reader.push(packet.subarray(at, at + 64 * 1024))
+    capacities.add(recorder.reader.carriedBytes)
+  }
+  assert.deepEqual([...capacities], [128 * 1024, packet.length, 0])
+  assert.equal(recorder.calls.length, 1)
+})
+
 test('3.1 allows DUP on PUBREL, SUBSCRIBE and UNSUBSCRIBE, which are sent again there; 3.1.1 and 5 do not', () => {
   const packets = [packet(0x6a, '0001'), packet(0x8a, '0001', text('a'), '00'), packet(0xaa, '0001', text('a'))].map(bytesOf)
   const recorder = connected(3)
