@@ -6,7 +6,7 @@ import { JVM_COMPILER_THREAD, readUnlessExited } from '../kafka/beside/systems.t
 
 const TICK_US = 10_000
 /** A process below this share of a core has finished its deferred work. */
-const QUIET = { share: 0.04, intervalMs: 50, attempts: 12 } as const
+const QUIET = { share: 0.04, intervalMs: 50, attempts: 8 } as const
 
 export class CpuMeter {
   readonly #pids: readonly number[]

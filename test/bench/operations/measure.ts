@@ -16,7 +16,8 @@ export interface Plan {
   readonly profile?: ((work: () => Promise<unknown>) => Promise<void>) | undefined
 }
 
-const TIMEOUT_MS = 60_000
+/** Covers the slowest fixture, a thousand tenants. */
+const TIMEOUT_MS = 200_000
 
 /** Resolves with microseconds per unit. */
 export const measure = (server: Server, prepare: Prepare<never>, { size, warmUpMs, durationMs, profile }: Plan): Promise<number> =>
