@@ -4,7 +4,7 @@
 import { inTurns } from '#base/async/turns'
 import type { Config } from '#base/config/schema'
 import type { Clock } from '#base/port/clock'
-import { AccessRule, type ClientRule, type Principal } from './access-rule.ts'
+import { AccessRule, type ClientRule, type Principal, type RuleSettings } from './access-rule.ts'
 import { type AclBinding, AclBindings } from './acl-bindings.ts'
 import { ClientPermissions } from './client-permissions.ts'
 import { GrantIndex, Grants } from './grants.ts'
@@ -32,6 +32,8 @@ export class RuleSet {
   readonly allowsByDefault: boolean
   readonly #sharesBindings: boolean
   readonly #rules: AccessRule[] = []
+  /** Shared with the sets that succeed this one, which compile only new rules. */
+  #compiled = new WeakMap<RuleSettings, AccessRule>()
   readonly #overridingCount: number
   /** By user name. */
   readonly #grants = new Map<string, GrantIndex>()
@@ -61,8 +63,9 @@ export class RuleSet {
   }
 
   /** Like `of`, but yields to the event loop. */
-  static async inTurns(clock: Clock, settings: AccessSettings): Promise<RuleSet> {
+  static async inTurns(clock: Clock, settings: AccessSettings, previous?: RuleSet): Promise<RuleSet> {
     const set = new RuleSet(settings)
+    if (previous !== undefined) set.#compiled = previous.#compiled
     await inTurns(clock, settings.acl, (rule) => set.#add(rule))
     await inTurns(clock, settings.bindings ?? [], (binding) => set.bindings.add(binding))
     await inTurns(clock, settings.permissions ?? [], (record) => set.#addGrants(record))
@@ -108,8 +111,9 @@ export class RuleSet {
     return places.flatMap((place) => this.#rules[place]?.forClient(principal) ?? [])
   }
 
-  #add(settings: AccessSettings['acl'][number]): void {
-    const rule = new AccessRule(settings)
+  #add(settings: RuleSettings): void {
+    const rule = this.#compiled.get(settings) ?? new AccessRule(settings)
+    this.#compiled.set(settings, rule)
     const place = this.#rules.length
     this.#rules.push(rule)
     if (rule.users !== undefined) addToIndex(this.#byUser, rule.users, place)
@@ -157,6 +161,10 @@ export class AccessList {
   /** Incremented by each change of rules or users. */
   get version(): number {
     return this.#version
+  }
+
+  get rules(): RuleSet {
+    return this.#rules
   }
 
   get bindings(): AclBindings {

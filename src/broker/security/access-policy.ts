@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 // One version of the users and rules, without authentication or connections. Previews build one for each side of a change.
-import { inTurns } from '#base/async/turns'
 import type { Clock } from '#base/port/clock'
 import { Access } from './access.ts'
 import { AccessList, RuleSet } from './access-list.ts'
@@ -25,8 +24,7 @@ export class AccessPolicy {
 
   /** Like the constructor, but yields to the event loop. */
   static async inTurns(clock: Clock, settings: SecuritySettings, claims: TenantClaims): Promise<AccessPolicy> {
-    const users = new UserTable(settings.users, false)
-    await inTurns(clock, settings.users.keys(), (place) => users.load(place))
+    const users = await UserTable.inTurns(clock, settings.users)
     const list = new AccessList({ acl: [], aclDefault: settings.aclDefault })
     list.replace(await RuleSet.inTurns(clock, settings))
     return new AccessPolicy(settings, claims, users, list)

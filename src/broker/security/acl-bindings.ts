@@ -42,9 +42,11 @@ const IMPLIED: Readonly<Partial<Record<AclBinding['operation'], AclOperation>>> 
 })
 
 type ByUser = Map<string, AclBinding[]>
+/** The bindings of one resource type, by pattern type and name. */
+type Patterns = Readonly<Record<AclBinding['patternType'], Map<string, ByUser>>>
 
 export class AclBindings {
-  readonly #byPattern = new Map<string, ByUser>()
+  readonly #byType = new Map<AclResourceType, Patterns>()
   /** A look-up tries only the prefixes of these lengths. */
   readonly #prefixLengths = new Set<number>()
   readonly #topicDenials: ByUser = new Map()
@@ -53,18 +55,20 @@ export class AclBindings {
 
   add(binding: AclBinding): void {
     const { resourceType, patternType, name, permission } = binding
-    const key = patternKey(resourceType, patternType, name)
-    this.#byPattern.set(key, addByUser(this.#byPattern.get(key) ?? new Map(), binding))
+    const patterns = this.#byType.get(resourceType) ?? { literal: new Map(), prefixed: new Map() }
+    this.#byType.set(resourceType, patterns)
+    patterns[patternType].set(name, addByUser(patterns[patternType].get(name) ?? new Map(), binding))
     if (patternType === 'prefixed') this.#prefixLengths.add(name.length)
     if (resourceType === 'topic') this.#topicSamples.add(sampleNameOf(binding))
     if (resourceType === 'topic' && permission === 'deny') addByUser(this.#topicDenials, binding)
   }
 
   decide(principal: Principal, operation: AclOperation, type: AclResourceType, name: string): BindingVerdict {
-    if (this.#byPattern.size === 0) return 'unbound'
-    const keys = [patternKey(type, 'literal', name), patternKey(type, 'literal', '*')]
-    for (const length of this.#prefixLengths) if (length <= name.length) keys.push(patternKey(type, 'prefixed', name.slice(0, length)))
-    const patterns = keys.flatMap((key) => this.#byPattern.get(key) ?? [])
+    const ofType = this.#byType.get(type)
+    if (ofType === undefined) return 'unbound'
+    const candidates = [ofType.literal.get(name), ofType.literal.get('*')]
+    for (const length of this.#prefixLengths) if (length <= name.length) candidates.push(ofType.prefixed.get(name.slice(0, length)))
+    const patterns = candidates.filter((byUser) => byUser !== undefined)
     if (patterns.length === 0) return 'unbound'
     const matching = patterns.flatMap((byUser) => select(byUser, principal, operation))
     if (matching.length === 0) return 'unlisted'
@@ -109,8 +113,6 @@ export class AclBindings {
 
 /** A name that the binding's pattern matches, and no narrower pattern does. */
 export const sampleNameOf = ({ patternType, name }: AclBinding): string => (patternType === 'prefixed' ? `${name}*` : name)
-
-const patternKey = (type: AclResourceType, patternType: AclBinding['patternType'], name: string): string => `${type} ${patternType} ${name}`
 
 function addByUser(byUser: ByUser, binding: AclBinding): ByUser {
   const user = userNameOf(binding.user)

@@ -4,7 +4,7 @@
 
 import { withTimeout } from '#base/async/deadline'
 import { SECURITY } from '#base/config/section/security-schema'
-import { readRule } from '#base/config/security-table'
+import { type RuleRow, readRule } from '#base/config/security-table'
 import { ignoreFailure, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
@@ -36,6 +36,8 @@ export interface StoredSecurity {
   readonly bindings: ReadonlyMap<string, AclBinding>
   readonly allowsAnonymous: boolean | undefined
   readonly isRefusalPermanent: boolean
+  /** Undefined if the rule is unreadable. Parses each table once, so an unchanged rule keeps the identity of its row. */
+  readonly rowOf: (table: StoredTable) => RuleRow | undefined
 }
 
 export const RULES_TABLE = 'mqtt-rules'
@@ -58,6 +60,7 @@ export class ManagedSecurity {
   readonly #signatureLogins: ClusterTable<boolean>
   #servesSignatureLogins = false
   #importedRules: ReadonlyMap<string, readonly string[]> | undefined
+  readonly #ruleRows = new WeakMap<StoredTable, RuleRow>()
   readonly #clock: Clock
   readonly #changed: () => Promise<void>
   readonly #awaitOthers: () => Promise<void>
@@ -205,7 +208,17 @@ export class ManagedSecurity {
       bindings: this.bindings.entries,
       allowsAnonymous: this.allowsAnonymous,
       isRefusalPermanent: this.#anonymousSetting.entries.has(PERMANENT_KEY),
+      rowOf: this.#rowOf,
     }
+  }
+
+  readonly #rowOf = (table: StoredTable): RuleRow | undefined => {
+    const known = this.#ruleRows.get(table)
+    if (known !== undefined) return known
+    const reading = readRule(table)
+    if (reading.kind === 'refused') return undefined
+    this.#ruleRows.set(table, reading.row)
+    return reading.row
   }
 
   /** The names of the stored rules that stand for imported permissions, by user. */
@@ -276,7 +289,7 @@ function combine(ofFile: SecuritySettings, stored: StoredSecurity): SecuritySett
   const ownUsers = [...users.values()].filter(({ userName }) => !named.has(userName))
   const settings = { ...ofFile, ...anonymousAccessOf(ofFile, stored, ownUsers.length > 0) }
   if ([users, permissions, rules, bindings].every(({ size }) => size === 0)) return settings
-  const ownRules = orderedRules(rules)
+  const ownRules = orderedRules(stored)
   return {
     ...settings,
     users: [...settings.users, ...ownUsers],
@@ -295,8 +308,8 @@ function anonymousAccessOf(ofFile: SecuritySettings, { allowsAnonymous, isRefusa
 }
 
 /** Names the rule at an index of the effective ACL. */
-export function ruleNamesOf({ rules }: StoredSecurity): (place: number) => string {
-  const own = orderedRules(rules)
+export function ruleNamesOf(stored: StoredSecurity): (place: number) => string {
+  const own = orderedRules(stored)
   return (place) => (place < own.length ? `rule '${own[place]?.name}'` : `[[security.acl]] ${place - own.length + 1}`)
 }
 
@@ -304,16 +317,13 @@ export const byEvaluationOrder = ([nameA, a]: readonly [string, StoredRule], [na
   a.order - b.order || (nameA < nameB ? -1 : 1)
 
 /** The readable rules in evaluation order. */
-const orderedRules = (rules: Iterable<readonly [string, StoredRule]>) =>
+const orderedRules = ({ rules, rowOf }: StoredSecurity) =>
   [...rules].sort(byEvaluationOrder).flatMap(([name, { order, table }]) => {
-    const row = rowOf(readRule(table))
+    const row = rowOf(table)
     return row === undefined ? [] : { name, order, row }
   })
 
 const readFlag = (value: unknown): boolean | undefined => (typeof value === 'boolean' ? value : undefined)
-
-const rowOf = <Row>(reading: { readonly kind: 'read'; readonly row: Row } | { readonly kind: 'refused' }): Row | undefined =>
-  reading.kind === 'read' ? reading.row : undefined
 
 export function readStoredRule(value: unknown): StoredRule | undefined {
   const { order, table } = value as Partial<StoredRule>

@@ -61,6 +61,8 @@ export type SecurityPorts = Pick<
 >
 
 const SECRET_BYTES = 32
+/** More new users than this go into a new table, which is built without blocking the event loop. */
+const ADDED_USERS_MAX = 1_000
 const ANONYMOUS_AUTHOR: WillAuthor = Object.freeze({ userName: undefined, source: 'users', address: '' })
 /** The external source authorized a deferred message when it was accepted, so only the node's rules are checked again. */
 const PREAUTHORIZED: ExternalAccount = Object.freeze({
@@ -105,27 +107,31 @@ export class Security {
     this.#passwords = new PasswordAuthenticator(ports, () => this.#users)
     this.#sources = new SourceSet({ ...ports, logger: this.#logger }, settings.passwordQueueMax)
     this.#sources.reload(settings.authentication)
-    this.#warn()
+    this.#warnOfPlainPasswords()
+    this.#warnOfSpelling()
   }
 
   /**
-   * Replaces users and rules atomically. Returns whether anything changed, in which case connected clients must be reauthorized. Calls
-   * must not overlap.
+   * Replaces users and rules atomically. Returns whether connected clients must be reauthorized. Calls must not overlap.
    */
   async reload(settings: SecuritySettings): Promise<boolean> {
     const { clock } = this.#ports
-    if (await isEqual(clock, settings, this.#settings)) return false
-    const users = new UserTable(settings.users, false)
-    await inTurns(clock, settings.users.keys(), (place) => users.load(place))
-    const rules = await RuleSet.inTurns(clock, settings)
-    this.#users = users
+    const { keepsRules, keepsUsers, addedCount } = await compare(clock, this.#settings, settings)
+    if (keepsRules && keepsUsers && addedCount === 0) return false
+    // A further user concerns no connected client, unless it turns on a listener's password check or its name can log in otherwise.
+    const isHarmless = keepsRules && keepsUsers && this.#users.hasUsersOn(undefined) && !this.hasOtherLogins
+    const rules = keepsRules ? this.#list.rules : await RuleSet.inTurns(clock, settings, this.#list.rules)
+    if (keepsUsers && addedCount <= ADDED_USERS_MAX) this.#users.extend(settings.users)
+    else this.#users = await UserTable.inTurns(clock, settings.users)
     this.#list.replace(rules)
     this.#sources.reload(settings.authentication)
     this.#settings = settings
     this.#changedAtMs = this.#ports.clock.realtime()
     this.#throttle.settings = throttleOf(settings)
-    this.#warn()
-    return true
+    this.#warnOfPlainPasswords()
+    if (!keepsRules) this.#warnOfSpelling()
+    const hidesUser = this.#users.size < settings.users.length
+    return !isHarmless || hidesUser
   }
 
   /** The active rules in evaluation order. */
@@ -481,7 +487,7 @@ export class Security {
     return verdict
   }
 
-  #warn(): void {
+  #warnOfPlainPasswords(): void {
     const { plainCount, firstPlain } = this.#users
     if (plainCount > 0) {
       this.#logger.log('warn', 'users have their passwords in plain text in the configuration; robustmq --hash-password makes hashes', {
@@ -489,6 +495,9 @@ export class Security {
         first: firstPlain,
       })
     }
+  }
+
+  #warnOfSpelling(): void {
     const problems = this.#settings.acl.flatMap((rule, place) => spellingProblems(rule).map((problem) => `rule ${place + 1} ${problem}`))
     if (problems.length > 0)
       this.#logger.log('warn', 'ACL rules may never match; robustmq ctl acl-rules lists them in this order', {
@@ -498,23 +507,28 @@ export class Security {
   }
 }
 
-/** Compares row by row: there may be a hundred thousand. */
-async function isEqual(clock: Clock, a: SecuritySettings, b: SecuritySettings): Promise<boolean> {
-  const rest = ({ users: _, acl: __, bindings = [], permissions = [], ...others }: SecuritySettings): string =>
-    JSON.stringify([others, bindings.length, permissions.length])
-  if (a.users.length !== b.users.length || a.acl.length !== b.acl.length || rest(a) !== rest(b)) return false
-  let equal = true
-  const compareRows = async (rows: readonly object[], others: readonly object[]): Promise<void> => {
-    if (rows === others) return
-    await inTurns(clock, rows.keys(), (place) => {
-      if (equal) equal = isSame(rows[place], others[place])
-    })
-  }
-  await compareRows(a.users, b.users)
-  await compareRows(a.acl, b.acl)
-  await compareRows(a.bindings ?? [], b.bindings ?? [])
-  await compareRows(a.permissions ?? [], b.permissions ?? [])
-  return equal
+/** Compares row by row: there may be a hundred thousand. With `isPrefix`, `next` may have further rows at its end. */
+async function hasSameRows(clock: Clock, rows: readonly object[] = [], next: readonly object[] = [], isPrefix = false): Promise<boolean> {
+  if (rows === next) return true
+  let isEqual = isPrefix ? rows.length <= next.length : rows.length === next.length
+  await inTurns(clock, isEqual ? rows.keys() : [], (place) => {
+    isEqual &&= isSame(rows[place], next[place])
+  })
+  return isEqual
+}
+
+/** `keepsUsers`: the old users are unchanged, and `addedCount` new ones follow them. */
+async function compare(clock: Clock, old: SecuritySettings, next: SecuritySettings) {
+  const optionsOf = ({ users: _, acl: __, bindings: ___, permissions: ____, ...options }: SecuritySettings): string =>
+    JSON.stringify(options)
+  const keepsOptions = optionsOf(old) === optionsOf(next)
+  const keepsRules =
+    keepsOptions &&
+    (await hasSameRows(clock, old.acl, next.acl)) &&
+    (await hasSameRows(clock, old.bindings, next.bindings)) &&
+    (await hasSameRows(clock, old.permissions, next.permissions))
+  const keepsUsers = keepsOptions && (await hasSameRows(clock, old.users, next.users, true))
+  return { keepsRules, keepsUsers, addedCount: next.users.length - old.users.length }
 }
 
 const throttleOf = ({ loginAttemptsMax, loginBackoffMax, passwordQueueMax }: SecuritySettings): ThrottleSettings => ({

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// The users of [[security.users]]. A configuration change builds a new table, and password hashes are parsed on first use.
+// The users of [[security.users]]. A change other than an addition builds a new table, and password hashes are parsed on first use.
 import { must } from '#base/assert'
+import { inTurns } from '#base/async/turns'
 import type { Config } from '#base/config/schema'
 import { parseStoredPassword, type ScramPassword, type StoredPassword } from '#base/password'
+import type { Clock } from '#base/port/clock'
 import type { Hashing } from '#base/port/hashing'
 import { signingKeyOf } from '#base/secret/signing-key'
 import { userNameOf } from '#base/text/saslprep'
@@ -55,7 +57,7 @@ export type UserSettings = readonly UserEntry[]
 export class UserTable {
   /** The SCRAM verifiers of plaintext passwords, by digest and user name. They are discarded with the table. */
   readonly derivedVerifiers = { sha256: new Map<string, ScramPassword>(), sha512: new Map<string, ScramPassword>() }
-  readonly #users: UserSettings
+  #users: UserSettings = []
   /** Indexes into `#users`, by name. */
   readonly #indexes = new Map<string, number>()
   readonly #accounts = new Map<number, Account>()
@@ -65,14 +67,26 @@ export class UserTable {
   #firstPlain = ''
   #firstStored = -1
 
-  /** With `isComplete` false, the caller fills the table incrementally through `load`. */
-  constructor(users: UserSettings, isComplete = true) {
-    this.#users = users
-    if (isComplete) for (const index of users.keys()) this.load(index)
+  constructor(users: UserSettings) {
+    this.extend(users)
   }
 
-  /** Adds the user at this index of the settings. */
-  load(index: number): void {
+  /** Like the constructor, but yields to the event loop. */
+  static async inTurns(clock: Clock, users: UserSettings): Promise<UserTable> {
+    const table = new UserTable([])
+    table.#users = users
+    await inTurns(clock, users.keys(), (index) => table.#load(index))
+    return table
+  }
+
+  /** `users` begins with the table's users. */
+  extend(users: UserSettings): void {
+    const loadedCount = this.#users.length
+    this.#users = users
+    for (let index = loadedCount; index < users.length; index++) this.#load(index)
+  }
+
+  #load(index: number): void {
     const { userName, passwordHash, listeners } = must(this.#users[index], 'the user index is in range')
     for (const listener of listeners ?? [undefined]) this.#listeners.add(listener)
     this.#indexes.set(userNameOf(userName), index)

@@ -3,10 +3,12 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import { ManagedSecurity } from '../../../../src/broker/security/managed-security.ts'
+import { ManagedSecurity, mergeSecurity } from '../../../../src/broker/security/managed-security.ts'
+import { securitySettings } from '../../../../src/broker/security/security-settings.ts'
 import { CLEAR_SECRETS } from '../../clear-secrets.ts'
 import { HandClock } from '../../hand-clock.ts'
 import { createMetaNode } from '../../meta/meta-node.ts'
+import { configOf } from '../../protocol/kafka/topic/topic-nodes.ts'
 
 async function setUp(context: TestContext) {
   const { tables } = (await createMetaNode()).service.defaultTenant
@@ -30,6 +32,20 @@ test('a stream of changes is applied once a second, and 50 ms after its end', as
     clock.pass(10)
   }
   assert.deepEqual(appliedAtMs, [1_000, 2_000, 2_550])
+})
+
+test('a stored rule is parsed once', async (context) => {
+  const { managed } = await setUp(context)
+  await managed.start()
+  const put = (name: string) => managed.rules.put(name, { order: 0, table: { permission: 'deny', action: 'all', topics: [name] } })
+  const rows = () => mergeSecurity(securitySettings(configOf(), 'default'), managed.stored).acl
+  await put('a')
+  const [first] = rows()
+  await put('b')
+  assert.deepEqual(
+    rows().map((row) => row === first),
+    [true, false],
+  )
 })
 
 test('without a leader, a login waits one second for its user and applies nothing', async (context) => {

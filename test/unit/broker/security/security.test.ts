@@ -240,6 +240,39 @@ test('a reload that changes nothing asks for no review', async () => {
   assert.equal(security.version, version)
 })
 
+test('a reload reads only the users and compiles only the rules that are new', async () => {
+  const reads = new Set<string>()
+  /** Records each read of a property that only indexing or compiling needs. */
+  const watched = <Row extends object>(name: string, row: Row, key: string): Row =>
+    Object.defineProperty({ ...row }, key, { get: () => void reads.add(name) })
+  const base = settingsOf({ users: [ANN, { user_name: 'bob', password: 'b' }], acl: [{ permission: 'deny', action: 'all', qos: [2] }] })
+  const [ann, bob] = base.users.map((user) => watched(user.userName, user, 'listeners'))
+  const [old, added] = ['old', 'added'].map((name) => watched(name, base.acl[0] ?? assert.fail(), 'exactFilters'))
+  assert.ok(ann && bob && old && added)
+  const { security } = newSecurity({})
+  const readsOf = async (users: typeof base.users, acl: typeof base.acl): Promise<string[]> => {
+    reads.clear()
+    await security.reload({ ...base, users, acl })
+    return [...reads].sort()
+  }
+  assert.deepEqual(await readsOf([ann], [old]), ['ann', 'old'])
+  assert.deepEqual(await readsOf([ann, bob], [old]), ['bob'])
+  assert.deepEqual(await readsOf([ann, bob], [added, old]), ['added'])
+  assert.equal((await security.login(credentialsOf('bob', 'b'), DEFAULT_ADMISSION)).kind, 'accepted')
+})
+
+test('a new user asks for a review only if it can concern a connected client', async () => {
+  const bob = { user_name: 'bob', password: 'b' }
+  const asksForReview = (users: readonly object[], changes = {}): Promise<boolean> => {
+    const { security } = newSecurity({ users, allow_anonymous: true })
+    const settingsWith = (all: readonly object[]) => ({ ...settingsOf({ users: all, allow_anonymous: true }), ...changes })
+    return security.reload(settingsWith(users)).then(() => security.reload(settingsWith([...users, bob])))
+  }
+  assert.equal(await asksForReview([ANN]), false)
+  assert.equal(await asksForReview([]), true)
+  assert.equal(await asksForReview([ANN], { certificateIdentity: 'cn' }), true)
+})
+
 test('Q22 a will message is published only if its author still exists and has permission', async () => {
   const will = {
     topic: 'wills/ann',
