@@ -27,6 +27,14 @@ export class CpuMeter {
     return [...this.#threadUs.values(), ...[...this.#pids, process.pid].map(exitedChildrenUs)].reduce((sum, us) => sum + us)
   }
 
+  /** How long the main threads of the server and the benchmark have waited for a core. */
+  get starvedMs(): number {
+    return [...this.#pids, process.pid].reduce(
+      (sum, pid) => sum + Number(readUnlessExited(`/proc/${pid}/schedstat`).split(' ')[1]) / 1e6,
+      0,
+    )
+  }
+
   /** Waits for deferred work, and resolves with the idle CPU time in microseconds per millisecond. */
   async settle(): Promise<number> {
     let lowest = Number.POSITIVE_INFINITY

@@ -18,6 +18,7 @@ export interface Plan {
 
 /** Covers the slowest fixture, a thousand tenants. */
 const TIMEOUT_MS = 200_000
+const STRETCH_MAX = 3
 
 /** Resolves with microseconds per unit. */
 export const measure = (server: Server, prepare: Prepare<never>, { size, warmUpMs, durationMs, profile }: Plan): Promise<number> =>
@@ -25,24 +26,28 @@ export const measure = (server: Server, prepare: Prepare<never>, { size, warmUpM
     const attempt = async (): Promise<number> => {
       const workload = await (prepare as Prepare)({ server, size, scope })
       const step = (): Promise<number> => (typeof workload === 'function' ? workload() : workload.before().then(workload.round))
-      if (warmUpMs > 0) await repeat(step, warmUpMs)
+      if (warmUpMs > 0) await repeat(server, step, warmUpMs)
       const cost = await costOf(server, workload, durationMs)
-      if (typeof workload === 'function') await profile?.(() => repeat(workload, 2 * durationMs))
+      if (typeof workload === 'function') await profile?.(() => repeat(server, workload, 2 * durationMs))
       else if (profile !== undefined) await workload.before().then(() => profile(workload.round))
       return cost
     }
     return until(attempt, { what: 'the workload hangs', timeoutMs: TIMEOUT_MS + 4 * (warmUpMs + durationMs) })
   })
 
-async function repeat(round: Round, durationMs: number): Promise<number> {
-  const endMs = performance.now() + durationMs
+/** Time without a core does not count. On a busy machine, a few rounds would otherwise be charged with all background work. */
+async function repeat({ cpu }: Server, round: Round, durationMs: number): Promise<number> {
+  const [startMs, starvedMs] = [performance.now(), cpu.starvedMs]
+  const isOver = (elapsedMs: number): boolean =>
+    elapsedMs >= durationMs && (elapsedMs >= STRETCH_MAX * durationMs || elapsedMs - (cpu.starvedMs - starvedMs) >= durationMs)
   let units = 0
   do units += await round()
-  while (performance.now() < endMs)
+  while (!isOver(performance.now() - startMs))
   return units
 }
 
-async function costOf({ cpu }: Server, workload: Workload, durationMs: number): Promise<number> {
+async function costOf(server: Server, workload: Workload, durationMs: number): Promise<number> {
+  const { cpu } = server
   const settle = async (): Promise<number> => (durationMs > 0 ? cpu.settle() : 0)
   let spentUs = 0
   const metered = async (round: Round): Promise<number> => {
@@ -55,8 +60,8 @@ async function costOf({ cpu }: Server, workload: Workload, durationMs: number): 
   }
   const units =
     typeof workload === 'function'
-      ? await metered(() => repeat(workload, durationMs))
-      : await repeat(() => workload.before().then(() => metered(workload.round)), durationMs)
+      ? await metered(() => repeat(server, workload, durationMs))
+      : await repeat(server, () => workload.before().then(() => metered(workload.round)), durationMs)
   assert.ok(units > 0, 'the workload did nothing')
   return spentUs / units
 }
