@@ -3,7 +3,7 @@
 export { PAYLOAD, PAYLOAD_FORM, payloadIn } from './admin/payload-admin.ts'
 export type { ExportRange } from './admin/topic-export.ts'
 export { EXPORT_QUERY, exportRangeOf } from './admin/transfer-admin.ts'
-export type { BacklogSource, Backlogs } from './backlog/backlogs.ts'
+export type { Backlogs } from './backlog/backlogs.ts'
 export { Broker } from './broker.ts'
 export type { ClientScope, PayloadVerdict, ScopeClient, Verdict } from './client/client-scope.ts'
 export type { ClientScopes } from './client/client-scopes.ts'

@@ -23,7 +23,7 @@ interface Backlog extends BacklogSample {
 }
 
 /** Yields every reader of a kind, in short steps. Undefined stands for readers that cannot be counted now. */
-export type BacklogSource = () => AsyncIterable<readonly (BacklogSample | undefined)[]>
+type BacklogSource = () => AsyncIterable<readonly (BacklogSample | undefined)[]>
 
 interface Ranking {
   readonly largest: readonly BacklogSample[]

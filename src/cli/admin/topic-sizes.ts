@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Waits for a measurement of stored topics, and words its totals.
 import { sleep } from '#base/async/sleep'
+import { parseRfc3339 } from '#base/text/rfc3339'
 import { cellText } from '../text/value-text.ts'
 import { type ApiResult, type Call, callAdmin, type Target } from './admin-client.ts'
 import type { Command } from './command.ts'
@@ -30,6 +31,6 @@ export async function awaitSizes(shell: Shell, target: Target, command: Command,
 
 export function totalText({ meta: { topics, messages, bytes, isEstimate, measuredAt } }: SizesReply, nowMs: number): string {
   const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`
-  const age = nowMs - Date.parse(measuredAt) > CURRENT_MS ? `, as of ${cellText(measuredAt, 'time', nowMs)}` : ''
+  const age = nowMs - (parseRfc3339(measuredAt) ?? nowMs) > CURRENT_MS ? `, as of ${cellText(measuredAt, 'time', nowMs)}` : ''
   return `total: ${isEstimate ? 'about ' : ''}${cellText(bytes, 'bytes', nowMs)} in ${counted(messages, 'message')} of ${counted(topics, 'topic')}${age}\n`
 }

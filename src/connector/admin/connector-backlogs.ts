@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
-// The backlogs of connectors and sites, for the ranking of all readers.
+// The backlogs of connectors and sites, as sources of the broker's ranking of all readers.
 import { ignoreFailure } from '#base/error'
-import type { BacklogSource } from '#broker'
 import { filtersOf } from '../definition/definition.ts'
 import type { Connectors } from '../run/connectors.ts'
 import type { ConnectorService } from './connector-service.ts'
@@ -10,7 +9,7 @@ import type { LinkService } from './link-service.ts'
 const SITES_PER_STEP = 50
 
 /** All counts are estimates, because a lag includes the other topics of the same logs. */
-export const connectorBacklogs = (service: ConnectorService, connectors: Connectors): BacklogSource =>
+export const connectorBacklogs = (service: ConnectorService, connectors: Connectors) =>
   async function* () {
     for (const { name, lag } of (await service.list()).connectors) {
       // A connector that does not run has no lag, so its backlog is counted from its saved cursors.
@@ -22,7 +21,7 @@ export const connectorBacklogs = (service: ConnectorService, connectors: Connect
   }
 
 /** What this hub has yet to send to its sites. An edge's own link is a connector. */
-export const siteBacklogs = (service: LinkService): BacklogSource =>
+export const siteBacklogs = (service: LinkService) =>
   async function* () {
     let after: string | undefined
     do {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Hook that polls a value while the browser tab is visible.
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { useStaleReport } from './stale-data.ts'
+import { useStaleReport } from './staleness.tsx'
 
 /** A node that hangs, or a network that drops packets, causes no failure. */
 const OVERDUE_MS = 20_000

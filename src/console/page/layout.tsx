@@ -4,7 +4,7 @@
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Login } from '../api/admin-api.ts'
-import { useStaleSince } from '../api/stale-data.ts'
+import { useStaleSince } from '../api/staleness.tsx'
 import { formatTime } from '../component/format.ts'
 import { visibleText } from '../component/visible-text.tsx'
 import { CLUSTER_SECTIONS } from './page.ts'

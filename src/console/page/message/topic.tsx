@@ -62,14 +62,7 @@ export function TopicPage({ api, role, route, name: topic }: PageProps & { reado
           {hasRole(role, 'operator') && (
             <>
               {kafka.value && <KafkaTestMessage api={api} actions={actions} topic={kafka.value} text="Publish" />}
-              {kafka.value === null && (
-                <DialogForm text="Publish" submitLabel="Publish" isPrimary onSend={publish}>
-                  <TextAreaField name="payload" label="Payload" rows={5} />
-                  <SelectField name="qos" label="QoS" value="1" options={QOS} />
-                  <Field name="expiry" label="Message expiry (seconds)" type="number" />
-                  <CheckField name="retain" label="Retain" />
-                </DialogForm>
-              )}
+              {kafka.value === null && <PublishForm onSend={publish} />}
               {stored.some(({ partition }) => partition === undefined) && (
                 <ConfirmedButton
                   text="Delete messages"
@@ -96,6 +89,15 @@ export function TopicPage({ api, role, route, name: topic }: PageProps & { reado
     </>
   )
 }
+
+const PublishForm = ({ onSend }: { readonly onSend: (fields: FormData) => Promise<unknown> }) => (
+  <DialogForm text="Publish" submitLabel="Publish" isPrimary onSend={onSend}>
+    <TextAreaField name="payload" label="Payload" rows={5} />
+    <SelectField name="qos" label="QoS" value="1" options={QOS} />
+    <Field name="expiry" label="Message expiry (seconds)" type="number" />
+    <CheckField name="retain" label="Retain" />
+  </DialogForm>
+)
 
 function FilterSize({ api, filter }: Pick<PageProps, 'api'> & { readonly filter: string }) {
   const { value } = useTopicSizes(api, filter)
