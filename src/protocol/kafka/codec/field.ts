@@ -5,6 +5,7 @@
 //
 // A field with a fallback takes that value in versions that lack the field, and is optional when writing.
 import type { Sliced } from '#base/async/slicer'
+import { unpinned } from '#base/binary/unpinned'
 import { malformed, WireReader } from './wire-reader.ts'
 import { WireWriter } from './wire-writer.ts'
 
@@ -244,6 +245,27 @@ export function nullableStruct<S extends Shape>(shape: S): Field<ReadShape<S> | 
       if (value !== null) present.write(writer, value)
     },
   )
+}
+
+/** Encodes a frozen value once per version, and keeps the bytes while the value lives. Nothing that such a value refers to may change. */
+export function memoized<Read, Written extends object>({ read, write, writeSliced }: Field<Read, Written>): Field<Read, Written> {
+  const encoded = new WeakMap<Written, Buffer[]>()
+  const writeOnce = (writer: WireWriter, value: Written): void => {
+    if (!Object.isFrozen(value)) return write(writer, value)
+    const { version, isFlexible } = writer
+    const byVersion = encoded.get(value) ?? []
+    if (byVersion[version] === undefined) {
+      const nested = Object.assign(new WireWriter(), { version, isFlexible })
+      write(nested, value)
+      byVersion[version] = unpinned(Buffer.concat(nested.finish()))
+      encoded.set(value, byVersion)
+    }
+    writer.raw(byVersion[version])
+  }
+  return new Field(read, writeOnce, function* (writer, value) {
+    if (writeSliced === undefined || Object.isFrozen(value)) writeOnce(writer, value)
+    else yield* writeSliced(writer, value)
+  })
 }
 
 /** An array of structures. */

@@ -48,7 +48,8 @@ interface View {
 /** Searching more placements of one leader would cost more than computing one. */
 const SIMILAR_MAX = 16
 
-const isSame = (a: readonly number[], b: readonly number[]): boolean => a.length === b.length && a.every((node, at) => node === b[at])
+export const isSameNodes = (a: readonly number[], b: readonly number[]): boolean =>
+  a.length === b.length && a.every((node, at) => node === b[at])
 
 const atHome = (home: number, { live }: Candidates): PartitionPlacement =>
   live.includes(home)
@@ -107,7 +108,7 @@ export class PartitionPlacements {
     const replicas = place?.replicas ?? []
     if (replicas.length > 0 && assignment?.isPinned === true) return this.#ofWritten(replicas, leader, assignment.voters)
     const similar = known.get(leader) ?? []
-    const same = similar.find((other) => other.node === node && other.factor === topic.replicas && isSame(other.replicas, replicas))
+    const same = similar.find((other) => other.node === node && other.factor === topic.replicas && isSameNodes(other.replicas, replicas))
     if (same !== undefined) return same.placement
     const placement = replicas.length === 0 ? this.#ofUnwritten(topic, leader, node) : this.#ofWritten(replicas, leader, [node])
     if (similar.length < SIMILAR_MAX) known.set(leader, [...similar, { node, factor: topic.replicas, replicas, placement }])

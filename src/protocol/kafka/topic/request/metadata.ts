@@ -9,7 +9,20 @@ import { withLiveBrokers } from '../../cluster/brokers.ts'
 import { brokersNamedBy } from '../../cluster/racks.ts'
 import { ReadReplicaLoss } from '../../cluster/read-replica-loss.ts'
 import { api, type RequestOf, type ResponseOf } from '../../codec/api.ts'
-import { array, bool, int16, int32, list, NO_UUID, nullableList, nullableString, string, uuid } from '../../codec/field.ts'
+import {
+  array,
+  bool,
+  int16,
+  int32,
+  list,
+  memoized,
+  NO_UUID,
+  nullableList,
+  nullableString,
+  string,
+  struct,
+  uuid,
+} from '../../codec/field.ts'
 import { KAFKA_ERROR, type KafkaError } from '../../codec/kafka-error.ts'
 import { type Call, isRestricted, type Service, serve } from '../../service.ts'
 import { orTimeout, Refusal } from '../refusal.ts'
@@ -17,6 +30,24 @@ import { checkName } from '../topic-changes.ts'
 import { controllerOf, type TopicDeps } from '../topic-deps.ts'
 import type { KnownTopic } from '../topics.ts'
 import { clusterOperations, OPERATIONS_OMITTED, topicOperations } from './operations.ts'
+import { TopicResults } from './topic-results.ts'
+
+const TOPIC = struct({
+  error: int16,
+  name: nullableString,
+  id: uuid.since(10, NO_UUID),
+  isInternal: bool.since(1, false),
+  partitions: list({
+    error: int16.or(KAFKA_ERROR.none),
+    index: int32,
+    leader: int32,
+    leaderEpoch: int32.since(7, -1),
+    replicas: array(int32),
+    inSync: array(int32),
+    offline: array(int32).since(5, []),
+  }),
+  operations: int32.since(8, OPERATIONS_OMITTED),
+})
 
 export const METADATA = api(
   { name: 'Metadata', key: 3, versions: [0, 12], flexibleFrom: 9 },
@@ -31,22 +62,7 @@ export const METADATA = api(
     brokers: list({ nodeId: int32, host: string, port: int32, rack: nullableString.since(1, null) }),
     clusterId: nullableString.since(2, null),
     controllerId: int32.since(1, -1),
-    topics: list({
-      error: int16,
-      name: nullableString,
-      id: uuid.since(10, NO_UUID),
-      isInternal: bool.since(1, false),
-      partitions: list({
-        error: int16.or(KAFKA_ERROR.none),
-        index: int32,
-        leader: int32,
-        leaderEpoch: int32.since(7, -1),
-        replicas: array(int32),
-        inSync: array(int32),
-        offline: array(int32).since(5, []),
-      }),
-      operations: int32.since(8, OPERATIONS_OMITTED),
-    }),
+    topics: array(memoized(TOPIC)),
     clusterOperations: int32.between(8, 10, OPERATIONS_OMITTED),
   },
 )
@@ -65,8 +81,9 @@ const KAFKAJS_VERSION = 6
 export function metadataService(deps: TopicDeps): Service {
   const { brokers } = deps
   const losses = new ReadReplicaLoss(deps.context.ports.clock, brokers)
+  const results = new TopicResults<TopicResult>()
   const respondTo = (request: Request, call: Call): Response | Promise<Response> => {
-    const answer = () => answerNow(deps, request, call)
+    const answer = () => answerNow(deps, results, request, call)
     if (call.version === KAFKAJS_VERSION || request.topics?.length === 0) return brokers.check(brokers.live).then(answer)
     // Producers and most consumers allow creation. They ask again when a leader fails them, so they are not held up.
     return request.allowsCreation ? answer() : withLiveBrokers(brokers, answer, leadersOf)
@@ -91,12 +108,18 @@ const hasOfflineReplica = ({ offline = [] }: TopicResult['partitions'][number]):
 
 const leadersOf = ({ topics }: Response): readonly number[] => topics.flatMap(({ partitions }) => partitions.map(({ leader }) => leader))
 
-function answerNow(deps: TopicDeps, request: Request, call: Call): Response | Promise<Response> {
+function answerNow(deps: TopicDeps, results: TopicResults<TopicResult>, request: Request, call: Call): Response | Promise<Response> {
   const { topics } = deps
   // Version 0 has no null: there an empty list asks for all.
   if (request.topics === null || (call.version === 0 && request.topics.length === 0)) {
     const seen = topics.listed().filter(({ name, filter }) => call.caller.permissions.can('describe', 'topic', name, filter))
-    return respond(deps, request, call, seen.map(describerOf(deps, request, call)))
+    const describe = describerOf(deps, request, call)
+    return respond(
+      deps,
+      request,
+      call,
+      seen.map((topic) => results.intern(topic, describe(topic))),
+    )
   }
   return answerNamed(deps, request, call, request.topics)
 }

@@ -2,7 +2,17 @@
 // Messages are encoded and decoded according to their schema, in every version.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { array, type Field, int32, int64, list, nullableBytes, string, struct } from '../../../../../src/protocol/kafka/codec/field.ts'
+import {
+  array,
+  type Field,
+  int32,
+  int64,
+  list,
+  memoized,
+  nullableBytes,
+  string,
+  struct,
+} from '../../../../../src/protocol/kafka/codec/field.ts'
 import { ELEMENTS_MAX, WireReader } from '../../../../../src/protocol/kafka/codec/wire-reader.ts'
 import { WireWriter } from '../../../../../src/protocol/kafka/codec/wire-writer.ts'
 
@@ -22,6 +32,19 @@ test('each version has its own fields, and flexible versions use compact lengths
   assert.equal(written(TOPIC, topic, 1).toString('hex'), '000261620000000100000001')
   assert.equal(written(TOPIC, topic, 2, true).toString('hex'), '03616200000007020000000100')
   assert.deepEqual(read(TOPIC, written(TOPIC, topic, 1), 1), { ...topic, epoch: -1 })
+})
+
+test('a memoized field encodes a frozen value once per version, and any other value each time', (context) => {
+  const topic = { name: 'ab', epoch: 7, partitions: [1] }
+  const frozen = Object.freeze({ ...topic })
+  const expected = [written(TOPIC, topic, 1), written(TOPIC, topic, 2, true)]
+  const field = memoized(TOPIC)
+  const names = context.mock.method(WireWriter.prototype, 'string')
+
+  for (const value of [frozen, frozen, frozen, topic, topic])
+    assert.deepEqual([written(field, value, 1), written(field, value, 2, true)], expected)
+
+  assert.equal(names.mock.callCount(), 2 + 4)
 })
 
 test('tagged fields that a newer client adds are skipped', () => {
