@@ -6,32 +6,11 @@ import type { Applied, AppliedChange, Exported } from '#contract/resource/resour
 import { effectText } from '../../text/effect-text.ts'
 import { printable, printableJson } from '../../text/terminal-text.ts'
 import { type ApiResult, type Call, callAdmin, type InputFile, type Target } from '../admin-client.ts'
-import { type Command, command, option } from '../command.ts'
+import type { Command } from '../command.ts'
 import type { CommonOptions, Values } from '../command-line.ts'
 import { usageError } from '../item-file.ts'
 import type { Shell } from '../shell.ts'
 import { formatResourceFile, type LocatedEntry, readResourceFile } from './resource-toml.ts'
-
-const FILES = {
-  ...option('file FILE', 'local.files', 'A resource file, or - for standard input; may be repeated', 'list'),
-  names: ['-f', '--file'],
-}
-const PRUNE = option('prune', 'query.prune', 'Also delete the items that an earlier apply had and these files lack')
-const DETAILS = { shows: 'resources', isSlow: true } as const
-
-export const RESOURCE_FILE_COMMANDS: readonly Command[] = [
-  command('export', 'GET /resources', 'Print all stored resources as a TOML file, with password hashes', DETAILS),
-  command('apply', 'POST /resources', 'Make the cluster match resource files', {
-    ...DETAILS,
-    options: [
-      FILES,
-      PRUNE,
-      option('if-match TAG', 'local.etag', 'Make only the changes that diff has shown with this tag'),
-      option('yes', 'yes', 'Never ask for confirmation; required to prune without a terminal'),
-    ],
-  }),
-  command('diff', 'POST /resources', 'Show what apply would change, and exit with 3 if anything', { ...DETAILS, options: [FILES, PRUNE] }),
-]
 
 /** The exit code of a `diff` that finds differences. */
 export const DIFFERENT = 3
