@@ -251,7 +251,10 @@ export function nullableStruct<S extends Shape>(shape: S): Field<ReadShape<S> | 
 export function memoized<Read, Written extends object>({ read, write, writeSliced }: Field<Read, Written>): Field<Read, Written> {
   const encoded = new WeakMap<Written, Buffer[]>()
   const writeOnce = (writer: WireWriter, value: Written): void => {
-    if (!Object.isFrozen(value)) return write(writer, value)
+    if (!Object.isFrozen(value)) {
+      write(writer, value)
+      return
+    }
     const { version, isFlexible } = writer
     const byVersion = encoded.get(value) ?? []
     if (byVersion[version] === undefined) {
