@@ -124,7 +124,11 @@ export class Robustmq extends Server {
   /** Writes each node's profile of `work` to PREFIX-NODE.cpuprofile. */
   async profile(prefix: string, work: () => Promise<unknown>): Promise<void> {
     await this.#signalProfilers()
-    await work().finally(() => this.#signalProfilers())
+    try {
+      await work()
+    } finally {
+      await this.#signalProfilers()
+    }
     for (const [at, { pid }] of this.#nodes.entries()) {
       const written = join(tmpdir(), `robustmq-${pid}.cpuprofile`)
       copyFileSync(written, `${prefix}-${at + 1}.cpuprofile`)

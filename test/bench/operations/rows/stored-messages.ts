@@ -307,7 +307,10 @@ export const RECOVERY: Suite = {
         const { server, size } = run
         const source = await server.fixture('source', () => Robustmq.start(server.scope, { nodes: 1 }))
         let name = ''
-        const before = (): Promise<unknown> => storeRecords({ ...run, server: source }, (name = unique('remote')))
+        const before = (): Promise<unknown> => {
+          name = unique('remote')
+          return storeRecords({ ...run, server: source }, name)
+        }
         const round = counting(size, async () => {
           const path = `/connectors/${name}`
           await server.api('PUT', path, {
