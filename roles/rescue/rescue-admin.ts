@@ -50,6 +50,7 @@ export function rescueRoutes(rescues: Rescues, clock: Clock): readonly ApiRoute[
         ...common,
         method: 'put',
         path: '/backups/rescues/{id}/file',
+        audit: 'event',
         summary: "Upload the next part of a rescue's backup file",
         params: z.object({ id: z.string() }),
         query: z.object({ ...TENANT, offset: COUNT_PARAM.describe('The number of bytes that were uploaded before.') }),

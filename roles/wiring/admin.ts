@@ -69,7 +69,6 @@ import {
   withTenantSelector,
 } from '#server'
 import type { CopyProcesses } from '../rescue/copy-process.ts'
-import { auditPolicyOf } from './admin-audit.ts'
 import { withAccessBarrier } from './admin-barrier.ts'
 import { destinationOf } from './admin-destinations.ts'
 import { adminPortOf, managementPortsOf } from './admin-port.ts'
@@ -172,23 +171,8 @@ export function composeAdmin(
   const { routes: processRoutes, watchers, status, runtime } = ofProcess
   // Operators, keys and logins apply as soon as their tables have them.
   barrier.follow(DEFAULT_TENANT, { tables, applied: async () => await runtime?.applied() })
-  const ownRoutes = withNodeSelector(
-    [...processRoutes, ...routes, ...(locators ? [locationsRoute(view.replicas, locators)] : [])],
-    nodes,
-    ports.clock,
-  )
-  const ownership = new Ownership(tables)
-  eraseWith?.((id) => ownership.erase(id))
-  const fileRoutes = resourceFileRoutes({
-    clock: ports.clock,
-    routes: ownRoutes,
-    tenants,
-    openTenant,
-    audit,
-    ownership,
-    compatibility: meta.compatibility,
-  })
-  const allRoutes = [...withTenantSelector(ownRoutes, openTenant), ...fileRoutes]
+  const ownRoutes = [...processRoutes, ...routes, ...(locators ? [locationsRoute(view.replicas, locators)] : [])]
+  const allRoutes = acrossTenants(ports, view, meta, withNodeSelector(ownRoutes, nodes, ports.clock), apis)
   view.onRoutes?.(allRoutes)
   if (config.httpPort === 0 && management === undefined) return { server: [], access: [ofTenants, ...watchers], management: [] }
   const { clock, logger } = ports
@@ -233,6 +217,20 @@ export function composeAdmin(
   return { ...common, server: [access.localToken, new HttpServer(clock, options, fetch)] }
 }
 
+/** Lets `routes` run in any tenant, and adds those for resource files. */
+function acrossTenants(
+  { clock }: Ports,
+  { audit, tenants }: ServedView,
+  { tables, compatibility }: { readonly tables: ClusterTables; readonly compatibility: Compatibility },
+  routes: readonly ApiRoute[],
+  { openTenant = needsLogs, eraseWith }: OtherApis,
+): readonly ApiRoute[] {
+  const ownership = new Ownership(tables)
+  eraseWith?.((id) => ownership.erase(id))
+  const deps = { clock, routes, tenants, openTenant, audit, ownership, compatibility }
+  return [...withTenantSelector(routes, openTenant), ...resourceFileRoutes(deps)]
+}
+
 function adminAppOf(
   config: Config,
   view: ServedView,
@@ -243,7 +241,7 @@ function adminAppOf(
 ): ReturnType<typeof createAdminApp> {
   const { clock, logger } = apiOptions
   const { audit, tenants } = view
-  const api = createApi(withAudit(routes, { clock, audit, policyOf: auditPolicyOf }), apiOptions)
+  const api = createApi(withAudit(routes, clock, audit), apiOptions)
   const metrics = config.prometheus.enable ? view.metrics : undefined
   const registryApp = createRegistryApp(registry, {
     ...apiOptions,

@@ -327,7 +327,16 @@ export const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   ws: ['src/runtime/'],
   hono: ['src/server/', 'src/protocol/amqp/management/app.ts'],
   '@hono/node-server': ['src/server/', 'roles/wiring/admin.ts'],
-  zod: ['src/contract/http/', 'src/server/admin/', 'src/server/audit/', 'src/connector/', 'src/protocol/amqp/management/', '*-admin.ts'],
+  zod: [
+    'src/contract/http/',
+    'src/contract/resource/',
+    'src/cli/admin/resource-commands.ts',
+    'src/server/admin/',
+    'src/server/audit/',
+    'src/connector/',
+    'src/protocol/amqp/management/',
+    '*-admin.ts',
+  ],
   '@asteasolutions/zod-to-openapi': ['src/server/admin/api-document.ts'],
   '@grpc/grpc-js': ['src/server/grpc/'],
   'mqtt-packet': [

@@ -126,6 +126,7 @@ export function archiveRoutes(nodes: ClusterQueries, local: ArchivesOfNode | und
         ...common,
         method: 'post',
         path: '/archives/snapshot',
+        audit: 'repair',
         summary: 'Archive all pending messages and write a snapshot to every archive',
         role: 'admin',
         failures: [ERROR_CODES.notFound, ERROR_CODES.notReady],

@@ -2,7 +2,7 @@
 // Serves bans. A change is answered once it applies to the clients of all brokers.
 import { parseIpNetwork } from '#base/ip-network'
 import type { Clock } from '#base/port/clock'
-import { formatRfc3339 } from '#base/text/rfc3339'
+import { formatRfc3339, parseRfc3339 } from '#base/text/rfc3339'
 import type { Effect } from '#contract/change/effect'
 import { widening } from '#contract/http/preview'
 import { type ApiRoute, firstOf, invalidField, typedTime } from '#contract/http/route'
@@ -26,7 +26,8 @@ const show = (row: Row<Ban>) => ({ ...itemOf(row), by: row[1].by, createdAt: for
 
 export function banRoutes(managed: ManagedSecurity, security: Pick<Security, 'unmatchableUser'>, clock: Clock): readonly ApiRoute[] {
   const store = tableStore(managed.bans, nameOf)
-  const hasExpired = ({ until }: { readonly until?: string | undefined }): boolean => Date.parse(until ?? '') <= clock.realtime()
+  const hasExpired = ({ until }: { readonly until?: string | undefined }): boolean =>
+    (parseRfc3339(until ?? '') ?? Number.POSITIVE_INFINITY) <= clock.realtime()
   return resourceRoutes(BANS, {
     ...store,
     itemOf,
@@ -48,7 +49,7 @@ export function banRoutes(managed: ManagedSecurity, security: Pick<Security, 'un
       if (hasExpired({ until })) throw invalidField('body.until', 'expected a time in the future')
       const problem = fields.kind === 'username' ? security.unmatchableUser(fields.value) : undefined
       if (problem !== undefined) throw invalidField('body.value', problem)
-      const untilMs = until === undefined ? 0 : Date.parse(until)
+      const untilMs = parseRfc3339(until ?? '') ?? 0
       const before = current?.[1]
       const isUnchanged = before?.untilMs === untilMs && before.reason === fields.reason
       const ban = isUnchanged ? before : { ...fields, by: caller.name, createdMs: Math.floor(clock.realtime()), untilMs }

@@ -136,6 +136,7 @@ function publishRoute(messages: MessageClient, clock: Clock): ApiRoute {
     {
       method: 'post',
       path: '/publish',
+      audit: 'event',
       tag: 'Messages',
       summary: 'Publish a message',
       role: 'operator',
@@ -158,6 +159,7 @@ function bulkPublishRoute(messages: MessageClient, clock: Clock): ApiRoute {
     {
       method: 'post',
       path: '/publish/bulk',
+      audit: 'event',
       tag: 'Messages',
       summary: 'Publish an array of messages; none is published if one is invalid',
       role: 'operator',

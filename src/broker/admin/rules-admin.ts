@@ -6,7 +6,7 @@ import type { Effect } from '#contract/change/effect'
 import { KV_LIMITS } from '#contract/client/kv-client'
 import { type ApiRoute, firstOf, invalidField, RequestProblem } from '#contract/http/route'
 import { ACL_RULES } from '#contract/resource/acl-rules'
-import { type Guard, type ItemPlan, type Row, StaleItem, tableStore } from '#contract/resource/binding'
+import { type Precondition, type ItemPlan, type Row, StaleItem, tableStore } from '#contract/resource/binding'
 import type { ItemOf } from '#contract/resource/resource'
 import { resourceRoutes } from '#contract/resource/resource-routes'
 import type { AccessPreviews } from '../security/access-previews.ts'
@@ -61,10 +61,10 @@ export function ruleRoutes(
     plan: (item) => plan(item.name, ruleOf(item)),
     planDeletion: ([name]) => plan(name, undefined),
     planAll: (edits) => {
-      const changes = edits.map(({ item, current, guard }) => ({
+      const changes = edits.map(({ item, current, precondition }) => ({
         name: item?.name ?? current?.[0] ?? '',
         rule: item && ruleOf(item),
-        guard,
+        precondition,
       }))
       const effects = previews.planRules(new Map(changes.map(({ name, rule }) => [name, rule])))
       const isAtomic = changes.length <= RULES_PER_COMMIT || edits.every(({ current }) => current === undefined)
@@ -80,7 +80,7 @@ export function ruleRoutes(
 interface RuleChange {
   readonly name: string
   readonly rule: StoredRule | undefined
-  readonly guard: Guard<Row<StoredRule>>
+  readonly precondition: Precondition<Row<StoredRule>>
 }
 
 /** New rules that are added in evaluation order give every request its old or its final verdict. Deletions come last. */
@@ -91,9 +91,9 @@ async function commitAll(rules: ManagedSecurity['rules'], changes: readonly Rule
       : byEvaluationOrder([a.name, a.rule], [b.name, b.rule]),
   )
   for (const slice of slicesOf(ordered, RULES_PER_COMMIT)) {
-    for (const { name, guard } of slice) {
+    for (const { name, precondition } of slice) {
       const stored = rules.entries.get(name)
-      guard(stored && [name, stored])
+      precondition(stored && [name, stored])
     }
     const expected = new Map(slice.map(({ name }) => [name, rules.revisionOf(name)]))
     if (!(await rules.commitIf(expected, new Map(slice.map(({ name, rule }) => [name, rule])))))

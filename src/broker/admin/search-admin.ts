@@ -140,6 +140,7 @@ export function seriesRoute(searches: SearchClient, clock: Clock, checkEmpty: Em
     {
       method: 'get',
       path: '/series',
+      audit: 'event',
       tag: 'Messages',
       summary: 'Count or aggregate stored messages by interval',
       role: 'viewer',

@@ -61,14 +61,14 @@ export function userRoutes(users: UserService, previews: AccessPreviews, anonymo
       const commit = users.plan(username, change, before, { allowAnonymous })
       return {
         effects: () => previews.setUser(username, change, before, allowAnonymous),
-        commit: (guard) => commit((stored) => guard(clusterUser(stored))),
+        commit: (precondition) => commit((stored) => precondition(clusterUser(stored))),
       }
     },
     planDeletion: (current) => {
       const { userName } = changeable(current)
       return {
         effects: () => previews.deleteUser(userName),
-        commit: (guard) => users.remove(userName, (stored) => guard(clusterUser(stored))),
+        commit: (precondition) => users.remove(userName, (stored) => precondition(clusterUser(stored))),
       }
     },
     afterWrite: () => users.applyChanges(),
@@ -104,7 +104,7 @@ export function anonymousRoutes(managed: ManagedSecurity, previews: AccessPrevie
     return {
       effects: () => previews.setAnonymous(isAllowed),
       // The first user of the same resource file erases an acceptance that was left without users. That is no conflict.
-      commit: (guard) => managed.setAllowAnonymous(isAllowed, (stored) => guard(stored ?? (current || undefined))),
+      commit: (precondition) => managed.setAllowAnonymous(isAllowed, (stored) => precondition(stored ?? (current || undefined))),
     }
   }
   const binding: Binding<typeof ANONYMOUS_ACCESS, boolean> = {

@@ -5,7 +5,7 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { lossOf } from '#contract/http/preview'
 import { invalidField } from '#contract/http/route'
-import type { Guard, ItemPlan } from '#contract/resource/binding'
+import type { Precondition, ItemPlan } from '#contract/resource/binding'
 import type { ItemOf } from '#contract/resource/resource'
 import type { SCHEMAS } from '#contract/resource/schemas'
 import type { SchemaGuards } from './schema-guards.ts'
@@ -147,10 +147,10 @@ export class SchemaItems {
       ...this.#removalsOf(leaving, 'delete'),
     ]
     return {
-      commit: async (guard) => {
-        await this.#run(writes, name, current, guard)
+      commit: async (precondition) => {
+        await this.#run(writes, name, current, precondition)
         const before = current?.settings ?? {}
-        await registry.settings.replace(name, before, settings, (stored) => guard(withSettings(name, current?.versions, stored)))
+        await registry.settings.replace(name, before, settings, (stored) => precondition(withSettings(name, current?.versions, stored)))
       },
     }
   }
@@ -167,8 +167,8 @@ export class SchemaItems {
     const message = `${which} of schema '${name}' is erased, and can no longer be used to decode stored messages`
     return {
       effects: async () => (how === 'erase' && versions.length > 0 ? lossOf('data-loss', message) : []),
-      commit: async (guard: Guard<StoredSubject> = () => {}): Promise<void> => {
-        await this.#run(this.#removalsOf(versions, how), name, current, guard)
+      commit: async (precondition: Precondition<StoredSubject> = () => {}): Promise<void> => {
+        await this.#run(this.#removalsOf(versions, how), name, current, precondition)
         if (!registry.subjects.has(name)) await registry.settings.clear(name)
       },
     }
@@ -189,8 +189,13 @@ export class SchemaItems {
   }
 
   /** Only the first write is guarded, because it changes the item for the others. */
-  async #run(writes: readonly Write[], name: string, current: StoredSubject | undefined, guard: Guard<StoredSubject>): Promise<void> {
-    const verify = (): void => guard(this.#subjectOf(name, current?.settings ?? {}))
+  async #run(
+    writes: readonly Write[],
+    name: string,
+    current: StoredSubject | undefined,
+    precondition: Precondition<StoredSubject>,
+  ): Promise<void> {
+    const verify = (): void => precondition(this.#subjectOf(name, current?.settings ?? {}))
     for (const [at, write] of writes.entries()) await write(at === 0 ? verify : () => {})
   }
 

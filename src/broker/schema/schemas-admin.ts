@@ -91,7 +91,7 @@ function registrySettingRoutes(settings: SchemaSettings): readonly ApiRoute[] {
   const find = () => settings.read(ALL_SUBJECTS)
   const all = async () => [await find()].filter((own) => Object.keys(own).length > 0)
   const plan = (item: SubjectSettings, current: SubjectSettings = {}): ItemPlan<SubjectSettings> => ({
-    commit: (guard) => settings.replace(ALL_SUBJECTS, current, item, guard),
+    commit: (precondition) => settings.replace(ALL_SUBJECTS, current, item, precondition),
   })
   return resourceRoutes(SCHEMA_REGISTRY, {
     all,

@@ -10,7 +10,7 @@ import { ERROR_CODES } from '#base/error-code'
 import type { Clock, Timer } from '#base/port/clock'
 import type { ClusterTable, ClusterTables, SerialTable, VersionedTable } from '#contract/client/cluster/cluster-table'
 import type { StoredSecrets } from '#contract/client/cluster/stored-secrets'
-import type { Guard } from '#contract/resource/binding'
+import type { Precondition } from '#contract/resource/binding'
 import { ANONYMOUS_OVERRULED, ANONYMOUS_REFUSED, ANONYMOUS_SETTING } from './access-warnings.ts'
 import { type AclBinding, readBinding } from './acl-bindings.ts'
 import { type Ban, readBan } from './ban-list.ts'
@@ -122,9 +122,9 @@ export class ManagedSecurity {
   }
 
   /** Undefined leaves the decision to the configuration. */
-  async setAllowAnonymous(allowed: boolean | undefined, guard?: Guard<boolean>): Promise<void> {
+  async setAllowAnonymous(allowed: boolean | undefined, precondition?: Precondition<boolean>): Promise<void> {
     await this.#anonymousSetting.update(ANONYMOUS_KEY, (stored) => {
-      guard?.(stored)
+      precondition?.(stored)
       return allowed
     })
     if (allowed === false) await this.makeRefusalPermanent()

@@ -7,7 +7,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { NamePattern, PATTERN_RULE } from '#base/text/name-pattern'
 import { userNameOf } from '#base/text/saslprep'
 import { RequestProblem } from '#contract/http/route'
-import type { Guard } from '#contract/resource/binding'
+import type { Precondition } from '#contract/resource/binding'
 import type { ManagedSecurity } from './managed-security.ts'
 import { emptyRecord, type PermissionRecord, type TopicPermission, type VhostPermission } from './permission-record.ts'
 
@@ -83,10 +83,10 @@ export class PermissionService {
         ERROR_CODES.conflict,
         `the imported permissions of '${userName}' are stored as ACL rules; import the definitions again to convert them, or delete the rules ${rules.join(', ')}`,
       )
-    return (guard?: Guard<PermissionRecord>) =>
+    return (precondition?: Precondition<PermissionRecord>) =>
       this.#afterOthers(userName, () =>
         this.store(userName, (record) => {
-          guard?.(record)
+          precondition?.(record)
           return edit(record, userName)
         }),
       )

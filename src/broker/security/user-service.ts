@@ -23,7 +23,7 @@ import { signingKeyOf } from '#base/secret/signing-key'
 import { DEFAULT_TENANT_NAME } from '#base/tenant-name'
 import { userNameOf } from '#base/text/saslprep'
 import { invalidField, RequestProblem } from '#contract/http/route'
-import type { Guard } from '#contract/resource/binding'
+import type { Precondition } from '#contract/resource/binding'
 import type { ManagedSecurity } from './managed-security.ts'
 import { emptyRecord } from './permission-record.ts'
 import type { PermissionService } from './permission-service.ts'
@@ -178,7 +178,7 @@ export class UserService {
     if (hasCredentials) checkCredentials(change)
     if (!isNew && this.#splitsPair(current, change))
       throw invalidField('body.secondHash', 'this is a hash of the previous password, which would stay valid; replace or remove it')
-    return async (guard?: Guard<UserEntry>): Promise<void> => {
+    return async (precondition?: Precondition<UserEntry>): Promise<void> => {
       const fresh = hasCredentials ? await this.credentialsOf(change) : undefined
       const isReplaced = fresh !== undefined && (isNew || !(await this.#isCurrent(current, fresh, change)))
       const key = fresh !== undefined || change.signingKey === false ? { signingKey: fresh?.signingKey, encrypted: undefined } : {}
@@ -188,7 +188,7 @@ export class UserService {
       if (isNew && isRestricted) await permissions.store(userName, (record) => record ?? emptyRecord(userName))
       if (isNew) await this.decideAnonymous(allowAnonymous)
       await managed.users.update(userName, (stored) => {
-        guard?.(stored)
+        precondition?.(stored)
         mayWithdraw ||= stored !== undefined
         const before = stored ?? current
         const { superuser = before?.superuser, link = before?.link, tags = before?.tags } = change
@@ -215,15 +215,15 @@ export class UserService {
    * Deletes a user and its permissions. The caller applies the change. The permissions are emptied first and lifted last, so that an
    * interruption leaves nothing for a later user of this name to inherit. A name that can still log in stays restricted.
    */
-  async remove(userName: string, guard?: Guard<UserEntry>): Promise<void> {
+  async remove(userName: string, precondition?: Precondition<UserEntry>): Promise<void> {
     const { managed, permissions, hasOtherLogins } = this.#deps
     const current = await managed.users.read(userName)
-    guard?.(current)
+    precondition?.(current)
     if (current === undefined) return
     await managed.makeRefusalPermanent()
     const isInFile = this.#ofFile(userName) !== undefined
     if (!isInFile) await permissions.store(userName, (record) => record && emptyRecord(userName))
-    await managed.users.update(userName, (stored) => void guard?.(stored))
+    await managed.users.update(userName, (stored) => void precondition?.(stored))
     this.#withdrawals++
     if (!isInFile && !hasOtherLogins()) await permissions.store(userName, () => undefined)
   }

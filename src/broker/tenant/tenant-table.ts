@@ -177,9 +177,9 @@ export class TenantTable implements TenantDirectory, Component {
   }
 
   /** Resolves with the tenant as it was. */
-  beginDeletion(name: string, guard?: (tenant: Tenant) => void): Promise<Tenant> {
+  beginDeletion(name: string, precondition?: (tenant: Tenant) => void): Promise<Tenant> {
     return this.#update(name, (tenant) => {
-      guard?.(tenant)
+      precondition?.(tenant)
       return new Map<string, Tenant | undefined>([
         [name, undefined],
         [deletedKey(tenant.id), { ...tenant, state: 'deleting' }],

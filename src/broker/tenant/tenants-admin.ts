@@ -80,9 +80,9 @@ export function tenantRoutes(deps: TenantsAdminDeps): readonly ApiRoute[] {
           )),
           ...(current === undefined ? deps.creationNotices : await stateEffects(deps, current, state, context)),
         ],
-        commit: (guard) =>
+        commit: (precondition) =>
           table.set(name, (stored) => {
-            guard(stored)
+            precondition(stored)
             return { settings, state }
           }),
       }
@@ -93,7 +93,10 @@ export function tenantRoutes(deps: TenantsAdminDeps): readonly ApiRoute[] {
         throw new PlatformError(ERROR_CODES.conflict, `a file never deletes a tenant: run robustmq ctl tenants delete ${name}`)
       if (confirm !== name) throw invalidField('query.confirm', `expected the name of the tenant, '${name}'`)
       refuseIfInFile(name)
-      return { effects: (context) => deletionEffects(deps, tenant, context), commit: (guard) => table.beginDeletion(name, guard) }
+      return {
+        effects: (context) => deletionEffects(deps, tenant, context),
+        commit: (precondition) => table.beginDeletion(name, precondition),
+      }
     },
     afterWrite: deps.passBarrier,
   })

@@ -11,8 +11,8 @@ import { isJsonObject } from '#base/text/json'
 import type { Effect } from '#contract/change/effect'
 import { listNames } from '#contract/change/name-list'
 import type { MirrorGateway } from '#contract/client/kafka-mirror'
-import type { QuotaGuard } from '#contract/client/quota-guard'
-import { type Guard, type ItemPlan, StaleItem } from '#contract/resource/binding'
+import type { QuotaGuard } from '#contract/client/quota-precondition'
+import { type Precondition, type ItemPlan, StaleItem } from '#contract/resource/binding'
 import { CONNECTORS } from '#contract/resource/connectors'
 import { sortedTable } from '#contract/resource/fields'
 import { pick } from '#contract/resource/item'
@@ -111,10 +111,10 @@ export class ConnectorEditor {
     await connectors.checkHosts(table)
     return {
       effects: ({ isDryRun }) => this.#effectsOf(definition, table, current, isDryRun),
-      commit: async (guard) => {
+      commit: async (precondition) => {
         // Every write restarts the connector.
-        if (!isEdited && isPaused === current?.isPaused) guard(await this.find(name))
-        else await this.#store(definition, { table, isPaused }, current, guard)
+        if (!isEdited && isPaused === current?.isPaused) precondition(await this.find(name))
+        else await this.#store(definition, { table, isPaused }, current, precondition)
       },
     }
   }
@@ -131,8 +131,8 @@ export class ConnectorEditor {
           { kind: 'notice', message: `these topics stay read-only until the mirror '${name}' is created again: ${listNames(stranded)}` },
         ]
       },
-      commit: async (guard) => {
-        await connectors.entries.update(name, (entry) => void guard(this.#connectorOf(name, entry)))
+      commit: async (precondition) => {
+        await connectors.entries.update(name, (entry) => void precondition(this.#connectorOf(name, entry)))
         await connectors.forget(name)
       },
     }
@@ -156,7 +156,12 @@ export class ConnectorEditor {
     return [...notices, ...held, ...settingEffects(name, current.table, table)]
   }
 
-  async #store(definition: Definition, entry: Content, current: NamedConnector | undefined, guard: Guard<NamedConnector>): Promise<void> {
+  async #store(
+    definition: Definition,
+    entry: Content,
+    current: NamedConnector | undefined,
+    precondition: Precondition<NamedConnector>,
+  ): Promise<void> {
     const connectors = this.#connectors
     const { name } = definition
     const quota = current === undefined ? this.#deps.quota : undefined
@@ -167,8 +172,8 @@ export class ConnectorEditor {
       await connectors.holds.record(name, editOf(current?.table, entry.table))
       await connectors.entries.update(name, (stored) => {
         const found = this.#connectorOf(name, stored)
-        guard(found)
-        // The guard sees no secrets, but the new table may have been given those of `current`.
+        precondition(found)
+        // The precondition sees no secrets, but the new table may have been given those of `current`.
         if (!isSameTable(found?.table, current?.table)) throw new StaleItem(CONNECTORS, { name })
         return entry
       })

@@ -89,7 +89,10 @@ export function connectorRoutes(service: ConnectorService, editor: ConnectorEdit
       }),
       plan: async (item, current) => {
         const { effects, commit } = await inSettings(() => editor.plan(item, current))
-        return { effects: (context) => inSettings(async () => await effects(context)), commit: (guard) => inSettings(() => commit(guard)) }
+        return {
+          effects: (context) => inSettings(async () => await effects(context)),
+          commit: (precondition) => inSettings(() => commit(precondition)),
+        }
       },
       planDeletion: (current) => editor.planDeletion(current),
     }),

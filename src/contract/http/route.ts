@@ -10,8 +10,6 @@ import { fromPathSegment } from '#base/text/path-segment'
 import { parseRfc3339 } from '#base/text/rfc3339'
 import { parseTime } from '#base/text/time-text'
 import type { Effect } from '../change/effect.ts'
-import type { BoundResource } from '../resource/binding.ts'
-import type { OperationName } from '../resource/resource.ts'
 import { issueMessage, PLAIN_MESSAGES } from './issue-message.ts'
 import { effectsOfChange, effectsOfDryRun, type PreviewContext } from './preview.ts'
 
@@ -162,8 +160,6 @@ export interface ApiRoute extends Description {
   readonly reply: z.ZodType | undefined
   /** 'events' streams server-sent events of type `reply`; 'file' returns a `FileReply`. */
   readonly form: 'json' | 'events' | 'file'
-  /** Set if the route is derived from a resource. */
-  readonly resource?: BoundResource & { readonly operation: OperationName }
   /** Validates and executes the request. Rejects with RequestProblem if it is invalid. */
   handle(request: RawRequest): Promise<unknown>
 }

@@ -12,14 +12,17 @@ import type { Fields, FiltersOf, ItemOf, KeyOf, OperationName, OptionsOf, Resour
 type Awaitable<T> = T | Promise<T>
 
 /** Throws unless `stored` is what the plan was made for. */
-export type Guard<Stored> = (stored: Stored | undefined) => void
+export type Precondition<Stored> = (stored: Stored | undefined) => void
 
 /** A validated change. The same plan serves the dry run, the request and `ctl apply`. */
 export interface ItemPlan<Stored> {
   /** Runs under a time limit, and only if the effects are wanted. */
   effects?(context: PreviewContext): Awaitable<readonly Effect[]>
-  /** Must call `guard` with the value on which its compare-and-set depends, and let its error pass. Returns effects for `hasCommitEffects`. */
-  commit(guard: Guard<Stored>): Promise<unknown>
+  /**
+   * Must call `precondition` with the value on which its compare-and-set depends, and let its error pass. Returns the effects for an
+   * operation with `hasCommitEffects`.
+   */
+  commit(precondition: Precondition<Stored>): Promise<unknown>
 }
 
 export interface ChangeRequest<R extends Resource> {
@@ -38,7 +41,7 @@ export interface Edit<R extends Resource, Stored> {
   /** Undefined deletes `current`. */
   readonly item: ItemOf<R> | undefined
   readonly current: Stored | undefined
-  readonly guard: Guard<Stored>
+  readonly precondition: Precondition<Stored>
 }
 
 export interface ListReply<Shown> {
@@ -96,7 +99,7 @@ export class StaleItem extends PlatformError {
   }
 }
 
-export function guardOf({ resource, binding }: BoundResource, key: Fields, current: unknown): Guard<unknown> {
+export function preconditionOf({ resource, binding }: BoundResource, key: Fields, current: unknown): Precondition<unknown> {
   const itemOf = (stored: unknown): Fields | undefined => (stored === undefined ? undefined : binding.itemOf(stored))
   const expected = itemOf(current)
   return (stored) => {
@@ -114,9 +117,9 @@ export const tableStore = <Key, Entry>(table: ClusterTable<Entry>, nameOf: (key:
     return entry === undefined ? undefined : [nameOf(key), entry]
   },
   /** The `commit` that stores `entry`, or deletes with undefined. */
-  writing: (name: string, entry: Entry | undefined) => (guard: Guard<Row<Entry>>) =>
+  writing: (name: string, entry: Entry | undefined) => (precondition: Precondition<Row<Entry>>) =>
     table.update(name, (current) => {
-      guard(current === undefined ? undefined : [name, current])
+      precondition(current === undefined ? undefined : [name, current])
       return entry
     }),
 })

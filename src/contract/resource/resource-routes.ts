@@ -17,7 +17,7 @@ import {
   type RouteRequest,
   route,
 } from '../http/route.ts'
-import { type Binding, type BoundResource, guardOf, StaleItem } from './binding.ts'
+import { type Binding, type BoundResource, preconditionOf, StaleItem } from './binding.ts'
 import { describeItem, etagOf, itemFieldsOf, keyFieldsOf, pick, withoutSecrets } from './item.ts'
 import { asQuery, fieldsOf, innerOf, itemPathOf, mapShape, operationsOf, select, withoutDefault } from './operation-fields.ts'
 import type { Fields, Operation, OperationName, Resource } from './resource.ts'
@@ -29,11 +29,18 @@ type Request = RouteRequest<Fields | undefined, Fields | undefined, Fields | und
 
 export function resourceRoutes<R extends Resource, Stored>(resource: R, binding: Binding<R, Stored>): readonly ApiRoute[] {
   const bound = { resource, binding } as BoundResource
-  return operationsOf(resource).map(([name, operation]) => ({
-    ...routeOf(bound, name, operation),
-    resource: { ...bound, operation: name },
-  }))
+  const shown = shownSchemaOf(resource)
+  return operationsOf(resource).map(
+    ([name, operation]): ResourceRoute => ({ ...routeOf(bound, name, operation, shown), origin: { ...bound, operation: name } }),
+  )
 }
+
+interface ResourceRoute extends ApiRoute {
+  readonly origin: BoundResource & { readonly operation: OperationName }
+}
+
+/** The resource and operation from which a route derives, if any. */
+export const originOf = (route: ApiRoute | undefined): ResourceRoute['origin'] | undefined => (route as ResourceRoute | undefined)?.origin
 
 /** One change of an item, whichever API asked for it. */
 export interface ItemChange {
@@ -88,7 +95,10 @@ async function planAttempt(bound: BoundResource, { operation, fields, caller, is
     return (await binding.check?.(item, { current, tenant: undefined, operation })) ?? item
   }
   const plan = await (operation === 'delete' ? binding.planDeletion(current, request) : binding.plan(await checkedItem(), current, request))
-  return { effects: async (context) => (await plan.effects?.(context)) ?? [], commit: () => plan.commit(guardOf(bound, key, current)) }
+  return {
+    effects: async (context) => (await plan.effects?.(context)) ?? [],
+    commit: () => plan.commit(preconditionOf(bound, key, current)),
+  }
 }
 
 /** Replaces the given settings. One that is a table of keys is merged, and null removes a key. A new item gets the defaults. */
@@ -110,7 +120,7 @@ function requireCondition(resource: Resource, key: Fields, item: Fields | undefi
   if (ifNoneMatch !== undefined && matches(ifNoneMatch)) throw exists(ERROR_CODES.preconditionFailed, resource, key)
 }
 
-function routeOf(bound: BoundResource, name: OperationName, operation: Operation): ApiRoute {
+function routeOf(bound: BoundResource, name: OperationName, operation: Operation, shown: z.ZodObject): ApiRoute {
   const { resource, binding } = bound
   const { method, path, ...shapes } = fieldsOf(resource, name, operation)
   const { tag, allowsNul, failures = [] } = resource
@@ -125,7 +135,6 @@ function routeOf(bound: BoundResource, name: OperationName, operation: Operation
     ...(has('params') && { params: z.object(shapes.params) }),
     ...(has('query') && { query: z.object(asQuery(shapes.query)) }),
   }
-  const shown = shownSchemaOf(resource)
   const fieldsIn = ({ params, query, body }: Request): Fields => ({ ...params, ...query, ...body })
   const show = async (request: Request): Promise<Fields> => {
     const key = pick(fieldsIn(request), keyFieldsOf(resource))
@@ -138,7 +147,8 @@ function routeOf(bound: BoundResource, name: OperationName, operation: Operation
   const read = { ...common, method: 'get', role: operation.role ?? 'viewer' } as const
   if (name === 'show') return route({ ...read, reply: shown, failures: [ERROR_CODES.notFound, ...(operation.failures ?? [])] }, show)
   if (name === 'list') {
-    const entry = operation.omit ? summarySchemaOf(resource, operation.omit) : shown
+    const { omit } = operation
+    const entry = omit ? z.object(select(shown.shape, (field) => !omit.includes(field))).meta({ id: `${resource.id}Summary` }) : shown
     const reply: z.ZodType = operation.isPaged ? pageOf(entry) : listOf(entry)
     return route({ ...read, reply }, async ({ query, caller }) => await binding.list(query, caller))
   }
@@ -166,24 +176,9 @@ function routeOf(bound: BoundResource, name: OperationName, operation: Operation
   })
 }
 
-const shownSchemas = new WeakMap<Resource, z.ZodObject>()
-
-/** One instance per resource, because zod registers it under its id. */
-export function shownSchemaOf(resource: Resource): z.ZodObject {
-  const { id, scope, key, settings, secrets = [], state } = resource
+export function shownSchemaOf({ id, scope, key, settings, secrets = [], state }: Resource): z.ZodObject {
   const visible = select({ ...scope, ...key, ...settings }, (name) => !secrets.includes(name))
-  const schema = shownSchemas.get(resource) ?? z.object({ ...mapShape(visible, withoutDefault), ...state }).meta({ id })
-  shownSchemas.set(resource, schema)
-  return schema
-}
-
-const summarySchemas = new WeakMap<Resource, z.ZodObject>()
-
-function summarySchemaOf(resource: Resource, omitted: readonly string[]): z.ZodObject {
-  const members = select(shownSchemaOf(resource).shape, (name) => !omitted.includes(name))
-  const schema = summarySchemas.get(resource) ?? z.object(members).meta({ id: `${resource.id}Summary` })
-  summarySchemas.set(resource, schema)
-  return schema
+  return z.object({ ...mapShape(visible, withoutDefault), ...state }).meta({ id })
 }
 
 /** The audit target of an item is its path. */

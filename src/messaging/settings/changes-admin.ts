@@ -43,6 +43,7 @@ export function changeRoutes(changes: HeldChanges): readonly ApiRoute[] {
       {
         ...common,
         path: '/changes/{id}/confirm',
+        audit: 'repair',
         summary: 'End the hold of a change, so that its side effects act now',
         reply: z.object({ id: z.string() }),
         failures: [ERROR_CODES.notFound],
@@ -63,6 +64,7 @@ export function changeRoutes(changes: HeldChanges): readonly ApiRoute[] {
       {
         ...common,
         path: '/changes/{id}/undo',
+        audit: 'repair',
         summary: 'Restore the settings from before a held change',
         reply: UNDONE,
         failures: [ERROR_CODES.notFound, ERROR_CODES.conflict],

@@ -23,7 +23,7 @@ export interface EntryChange {
   /** Undefined removes the entry. */
   readonly entry: TopicEntry | undefined
   /** Throws unless the change may replace the stored entry. */
-  readonly guard?: (stored: TopicEntry | undefined) => void
+  readonly precondition?: (stored: TopicEntry | undefined) => void
 }
 
 interface ApplyOptions {
@@ -114,7 +114,7 @@ export class TopicEditor {
     for (;;) {
       const entries = await this.list()
       const storedOf = (name: string) => entries.find((entry) => entry.name === name)
-      for (const { name, guard } of changes) guard?.(storedOf(name))
+      for (const { name, precondition } of changes) precondition?.(storedOf(name))
       const review = this.#review(changes, entries, isForced)
       const effects = await (describe?.(review.effects()) ?? review.effects())
       await review.prepare?.()

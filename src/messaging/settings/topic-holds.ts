@@ -68,7 +68,7 @@ export class TopicHolds implements ChangeHolder {
     // Removals come first, because they may free the filter of an entry that returns.
     for (const change of changed.toSorted((a, b) => Number(a.before !== undefined) - Number(b.before !== undefined)))
       await this.#editor.apply([
-        { name: change.name, entry: change.before, guard: (stored) => requireUntouched(change, stored ? [stored] : []) },
+        { name: change.name, entry: change.before, precondition: (stored) => requireUntouched(change, stored ? [stored] : []) },
       ])
     const lines = linesToRestore(hold.before.file, hold.after.file)
     return lines === '' ? { kind: 'restored' } : { kind: 'edit-file', lines }

@@ -29,7 +29,7 @@ export function topicSettingsRoutes(editor: TopicEditor, estimator?: LossEstimat
     const effects = await inSettings(() => editor.review([{ name, entry }], isForced))
     return {
       effects: ({ isDryRun }) => describe(effects(), isDryRun),
-      commit: (guard) => inSettings(() => editor.apply([{ name, entry, guard }], { isForced, ...(entry && { describe }) })),
+      commit: (precondition) => inSettings(() => editor.apply([{ name, entry, precondition }], { isForced, ...(entry && { describe }) })),
     }
   }
   return resourceRoutes(TOPIC_SETTINGS, {
@@ -45,10 +45,10 @@ export function topicSettingsRoutes(editor: TopicEditor, estimator?: LossEstimat
     plan: (item, _current, request) => plan(item.name, entryOf(item), request),
     planDeletion: ({ name }, request) => plan(name, undefined, request),
     planAll: async (edits) => {
-      const changes = edits.map(({ item, current, guard }) => ({
+      const changes = edits.map(({ item, current, precondition }) => ({
         name: must(item ?? current, 'an edit has an item or deletes one').name,
         entry: item && entryOf(item),
-        guard,
+        precondition,
       }))
       const effects = await inSettings(() => editor.review(changes))
       return { effects: ({ isDryRun }) => describe(effects(), isDryRun), commit: () => editor.applyAll(changes) }

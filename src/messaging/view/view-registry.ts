@@ -13,7 +13,7 @@ import type { Random } from '#base/port/random'
 import { isString, objectOf, optional } from '#base/text/json-shape'
 import type { SerialTable } from '#contract/client/cluster/cluster-table'
 import type { TenantMeta } from '#contract/client/tenant-meta'
-import type { Guard } from '#contract/resource/binding'
+import type { Precondition } from '#contract/resource/binding'
 import type { ShardRouter } from '../directory/shard-router.ts'
 
 const PROTOCOLS = ['kafka', 'rocketmq'] as const
@@ -149,9 +149,9 @@ export class ViewRegistry implements Component {
   }
 
   /** Idempotent. An equal view of the file is taken over with its identity. */
-  create(view: View, guard?: Guard<View>): Promise<void> {
+  create(view: View, precondition?: Precondition<View>): Promise<void> {
     const uid = this.inFile(view) === undefined ? this.#random.bytes(8).toString('hex') : undefined
-    return this.#write(view, guard, () => {
+    return this.#write(view, precondition, () => {
       this.checkCreation(view)
       return this.#table.entries.get(keyOf(view)) ?? { ...view, uid }
     })
@@ -168,16 +168,16 @@ export class ViewRegistry implements Component {
     )
   }
 
-  remove(view: ViewName, guard?: Guard<View>): Promise<void> {
-    return this.#write(view, guard, () => void this.requireStored(view))
+  remove(view: ViewName, precondition?: Precondition<View>): Promise<void> {
+    return this.#write(view, precondition, () => void this.requireStored(view))
   }
 
   /** `decide` returns the new entry, and runs again after a conflict. */
-  async #write(view: ViewName, guard: Guard<View> | undefined, decide: () => View | undefined): Promise<void> {
+  async #write(view: ViewName, precondition: Precondition<View> | undefined, decide: () => View | undefined): Promise<void> {
     await this.upToDate()
     await this.#writes.run(async () => {
       for (;;) {
-        guard?.(this.find(view.protocol, view.name))
+        precondition?.(this.find(view.protocol, view.name))
         const entry = decide()
         if (entry === this.#table.entries.get(keyOf(view)) || (await this.#table.commit(new Map([[keyOf(view), entry]])))) return
       }

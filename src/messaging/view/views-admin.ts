@@ -48,11 +48,14 @@ export function viewRoutes(views: ViewRegistry, rules: ViewRules): readonly ApiR
       const view = { ...item, protocol }
       views.checkCreation(view)
       await rules.requireFreeName(view)
-      return { effects: () => (current === undefined ? rules.creationEffects(view) : []), commit: (guard) => views.create(view, guard) }
+      return {
+        effects: () => (current === undefined ? rules.creationEffects(view) : []),
+        commit: (precondition) => views.create(view, precondition),
+      }
     },
     planDeletion: (view) => {
       views.requireStored(view)
-      return { effects: () => deletionEffects(views, rules, view), commit: (guard) => views.remove(view, guard) }
+      return { effects: () => deletionEffects(views, rules, view), commit: (precondition) => views.remove(view, precondition) }
     },
     afterWrite: async () => await rules.afterWrite?.(),
   })

@@ -105,8 +105,9 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
   const quotas = new ClientQuotas(ports.clock, meta.tables)
   const topics = new Topics(context)
   const topicDeps = topicDepsOf(context, topics, brokers)
+  const { groupSettings } = topicDeps
   const records = composeRecords(topicDeps)
-  const shareDeps = { ...records, topics, clock: ports.clock, queues: engine.rangeQueues, settings: topicDeps.groupSettings }
+  const shareDeps = { ...records, topics, clock: ports.clock, queues: engine.rangeQueues, settings: groupSettings }
   const shares = new SharePartitions({ ...shareDeps, store: shared.messaging.store, announceReader: shared.messaging.announceReader })
   const groups = composeGroups(context, topicDeps, { ...records, shares, topics })
   const holds = new GroupHolds(context, topics)
@@ -133,14 +134,12 @@ export function kafkaProtocol(broker: BrokerServices): Protocol {
   const audited = (): readonly Service[] => withAudit(services(), audit, (id) => topics.byId(id)?.name)
   return {
     name: NAME,
-    components: [topics, quotas, brokers, topicDeps.groupSettings, ...groups.components, ...transactions.components].concat(
-      collector ?? [],
-    ),
+    components: [topics, quotas, brokers, groupSettings, ...groups.components, ...transactions.components].concat(collector ?? []),
     routes: [
       ...kafkaTopicRoutes(topicDeps),
       () => kafkaViewRoutes(topicDeps),
       () => kafkaQuotaRoutes(quotas),
-      () => kafkaGroupSettingsRoutes(topicDeps.groupSettings),
+      () => kafkaGroupSettingsRoutes(groupSettings),
       () => kafkaAclRoutes(broker),
       () => kafkaProduceRoute(context, topics, operatorProducer),
       () => kafkaExportRoute(context, topics, readExportPart),

@@ -8,6 +8,8 @@ import { VERSION } from '#base/version'
 import { DRY_RUN_REPLY, EFFECTS } from '#contract/http/preview'
 import { type ApiRoute, hasMember } from '#contract/http/route'
 import { keyFieldsOf } from '#contract/resource/item'
+import { originOf } from '#contract/resource/resource-routes'
+import { auditKindOf } from '../audit/audited-routes.ts'
 import { PROBLEM_TYPE } from './problem.ts'
 
 const DESCRIPTION =
@@ -125,6 +127,7 @@ function pathOf(route: ApiRoute, basePath: string): RouteConfig {
   ]
   const type = { events: 'text/event-stream', file: 'application/octet-stream', json: 'application/json' }[form]
   const responseSchema = form === 'file' ? FILE : replySchemaOf(route)
+  const origin = originOf(route)
   const isEmpty = form !== 'file' && reply === undefined
   return {
     method,
@@ -134,7 +137,8 @@ function pathOf(route: ApiRoute, basePath: string): RouteConfig {
     description: role === 'anyone' ? 'Needs no login.' : `Role: ${role}.`,
     ...(role !== 'anyone' && { security: [{ token: [] }, { apiKey: [] }] }),
     ...(method !== 'get' && { 'x-risk': risk }),
-    ...(route.resource && { 'x-resource': resourceOf(route.resource) }),
+    'x-audit': auditKindOf(route),
+    ...(origin && { 'x-resource': resourceOf(origin) }),
     request: {
       ...(failures.includes(ERROR_CODES.preconditionFailed) && { headers: CONDITION }),
       ...(params && { params }),
@@ -150,7 +154,7 @@ function pathOf(route: ApiRoute, basePath: string): RouteConfig {
 }
 
 /** Lets the console build a form for the operation. */
-const resourceOf = ({ resource, operation }: NonNullable<ApiRoute['resource']>) => ({
+const resourceOf = ({ resource, operation }: NonNullable<ReturnType<typeof originOf>>) => ({
   name: resource.name,
   noun: resource.noun,
   operation,

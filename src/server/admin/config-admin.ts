@@ -27,7 +27,7 @@ import {
   route,
   TIME,
 } from '#contract/http/route'
-import type { Binding, Guard } from '#contract/resource/binding'
+import type { Binding, Precondition } from '#contract/resource/binding'
 import { planChange, resourceRoutes } from '#contract/resource/resource-routes'
 import { RUNTIME_SETTINGS } from '#contract/resource/runtime-settings'
 import type { ConfigEffects } from '../config/config-effects.ts'
@@ -95,9 +95,9 @@ async function planEdit({ config, effects }: ConfigAdminDeps, edit: ValuesEdit, 
   if (proposed.paths.length > 0) await config.validate(proposed.values)
   return {
     effects: ({ estimate }: PreviewContext) => effects.of(proposed, estimate),
-    commit: (guard?: Guard<Texts>) =>
+    commit: (precondition?: Precondition<Texts>) =>
       config.commit((values) => {
-        guard?.(values)
+        precondition?.(values)
         return edit(values)
       }, caller),
   }

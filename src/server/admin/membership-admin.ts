@@ -95,6 +95,7 @@ export function membershipRoutes(self: NodeId, open: Opener): readonly ApiRoute[
         ...COMMON,
         method: 'put',
         path: '/nodes/{id}/drain',
+        audit: 'repair',
         summary: "Start moving a node's replicas and leaderships to other nodes",
         risk: 'none',
       },

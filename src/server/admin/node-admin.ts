@@ -193,6 +193,8 @@ export function nodeRoutes(info: NodeInfo, listMembers: ListMembers): readonly A
         ...common,
         method: 'put',
         path: '/log-level',
+        audit: 'repair',
+        auditDetails: { before: (read) => read('/log-level') },
         summary: 'Change the log level until the next reload or restart',
         role: 'operator',
         body: LEVEL.strict(),

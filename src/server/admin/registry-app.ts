@@ -20,9 +20,9 @@ import {
   refusal,
 } from '#contract/http/registry-route'
 import { RequestBodies } from '#contract/http/request-bodies'
-import { type Caller, type CredentialUse, hasRole, type Role } from '#contract/http/route'
+import { type Caller, type CredentialUse, hasRole, type Role, routeName } from '#contract/http/route'
 import { DEFAULT_TENANT_NAME } from '#contract/record/tenant'
-import { actionOf } from '../audit/audited-routes.ts'
+
 import { tenantOfRequest } from './tenant-selector.ts'
 
 const PATH = '/registry'
@@ -115,7 +115,7 @@ async function handle(route: RegistryRoute, context: Context, readBody: BodyRead
 const auditEntry = ({ method, path }: RegistryRoute, target: string, caller: Caller): AuditInput => ({
   ...actorOf(caller),
   api: 'registry',
-  action: actionOf({ method, path: path.replaceAll(/:(\w+)/g, '{$1}') }),
+  action: routeName({ method, path: path.replaceAll(/:(\w+)/g, '{$1}') }),
   target: percentDecoded(target.slice(PATH.length)),
 })
 

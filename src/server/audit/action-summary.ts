@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Says in words what the `action` of an audit entry does. The words are derived when the entry is read, so older entries have them too.
-import type { ApiRoute } from '#contract/http/route'
-import { actionOf } from './audited-routes.ts'
+import { type ApiRoute, routeName } from '#contract/http/route'
 import type { AuditEntry } from './entry.ts'
 
 /** The actions whose method and path would mislead. */
@@ -23,7 +22,7 @@ const VERBS: Readonly<Record<string, string>> = { GET: 'read', POST: 'create', P
 export function actionSummaries(
   routes: readonly Pick<ApiRoute, 'method' | 'path' | 'summary'>[],
 ): (entry: Pick<AuditEntry, 'api' | 'action'>) => string {
-  const known = new Map(routes.map((route) => [actionOf(route), route.summary.replace(/(?:[;:.] |, which | with `).*/, '')]))
+  const known = new Map(routes.map((route) => [routeName(route), route.summary.replace(/(?:[;:.] |, which | with `).*/, '')]))
   return ({ api, action }) =>
     (api === 'admin' ? known.get(action) : undefined) ??
     IRREGULAR.find(([pattern]) => pattern.test(action))?.[1] ??

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Records the requests of the admin API. Every route other than GET is a change unless the policy says otherwise, so a new route is
+// Records the requests of the admin API. Every route other than GET is a change unless it says otherwise, so a new route is
 // audited without doing anything.
 
 import { withTimeout } from '#base/async/deadline'
@@ -8,46 +8,37 @@ import { TENANT_NAME } from '#base/tenant-name'
 import { isJsonObject } from '#base/text/json'
 import { fromPathSegment, toPathSegment } from '#base/text/path-segment'
 import { type AuditInput, type AuditRecorder, actorOf, OUTCOME, outcomeOfError, settingsIn, withAuditEntry } from '#contract/client/audit'
-import { type ApiRoute, type AuditDetails, type Caller, isDryRun, type RawRequest } from '#contract/http/route'
+import { type ApiRoute, type AuditDetails, type AuditKind, type Caller, isDryRun, type RawRequest, routeName } from '#contract/http/route'
 
 /** The previous settings are worth only a short delay. */
 const BEFORE_MS_MAX = 500
 
 type Texts = Readonly<Record<string, string>>
 
-/** Runs a GET route as the caller, with the parameters of the change and those of its query that the route takes. */
-export type ReadRoute = (path: string, query?: Texts) => Promise<unknown>
-
-export interface RoutePolicy {
-  /** A 'repair' is a change that is never refused. An 'event' is recorded afterwards, and its repeats are counted. */
-  readonly kind: 'change' | 'repair' | 'event' | 'none'
-  /** Reads the settings that a change replaces. */
-  readonly before?: ((read: ReadRoute, request: { readonly params: Texts; readonly body: unknown }) => Promise<unknown>) | undefined
+export function auditKindOf({ audit, method, role, form, query, returnsMessages = false }: ApiRoute): AuditKind {
+  if (audit !== undefined) return audit
+  // Logins are recorded by the code that checks them.
+  if (role === 'anyone') return 'none'
+  if (method !== 'get') return method === 'delete' ? 'repair' : 'change'
+  const showsPayloads = returnsMessages || query?.shape['payload'] !== undefined || (form !== 'json' && role !== 'viewer')
+  return showsPayloads ? 'event' : 'none'
 }
-
-export interface AuditedRoutesOptions {
-  readonly clock: Clock
-  readonly audit: AuditRecorder
-  readonly policyOf: (route: ApiRoute) => RoutePolicy
-}
-
-export const actionOf = ({ method, path }: Pick<ApiRoute, 'method' | 'path'>): string => `${method.toUpperCase()} ${path}`
 
 /** The entry of a request whose body is not read. */
 export const requestEntry = (route: ApiRoute, params: Texts, caller: Caller): AuditInput => ({
   ...actorOf(caller),
   api: 'admin',
-  action: actionOf(route),
+  action: routeName(route),
   target: route.path.replaceAll(/\{(\w+)\}/g, (_, name: string) => fromPathSegment(params[name] ?? '')),
 })
 
-export function withAudit(routes: readonly ApiRoute[], { clock, audit, policyOf }: AuditedRoutesOptions): readonly ApiRoute[] {
+export function withAudit(routes: readonly ApiRoute[], clock: Clock, audit: AuditRecorder): readonly ApiRoute[] {
   const readers = new Map(routes.filter(({ method }) => method === 'get').map((route) => [route.path, route]))
   const readBefore = async ({ before, params: paramsOf }: AuditDetails, request: RawRequest): Promise<unknown> => {
     if (before === undefined) return undefined
     const given = decoded(request)
     const params = mapTexts(paramsOf?.(given) ?? given.params, toPathSegment)
-    const read: ReadRoute = async (path, more = {}) => {
+    const read = async (path: string, more: Texts = {}): Promise<unknown> => {
       const reader = readers.get(path)
       const shared = Object.entries(request.query as Texts).filter(([name]) => reader?.query?.shape[name] !== undefined)
       return await reader?.handle({
@@ -62,15 +53,15 @@ export function withAudit(routes: readonly ApiRoute[], { clock, audit, policyOf 
     return await withTimeout(clock, BEFORE_MS_MAX, before(read, given), () => new Error('timed out')).catch(() => undefined)
   }
   return routes.map((route): ApiRoute => {
-    const policy = policyOf(route)
-    if (policy.kind === 'none') return route
+    const kind = auditKindOf(route)
+    if (kind === 'none') return route
     const handle = async (request: RawRequest): Promise<unknown> => {
       if (isDryRun(request.query)) return await route.handle(request)
-      if (policy.kind === 'event') return await handleEvent(audit, route, request)
+      if (kind === 'event') return await handleEvent(audit, route, request)
       const input = {
         ...changeEntry(route, request),
-        before: await readBefore(route.auditDetails ?? { ...(policy.before && { before: policy.before }) }, request),
-        isRepair: policy.kind === 'repair',
+        before: await readBefore(route.auditDetails ?? {}, request),
+        isRepair: kind === 'repair',
       }
       return await withAuditEntry(audit, input, () => route.handle(request))
     }

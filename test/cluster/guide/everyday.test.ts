@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { GuideReader, without } from './guide-reader.ts'
 
-const PAGES = ['first-node.md', 'settings.md', 'retention.md', 'messages.md', 'connectors.md', 'monitoring.md', 'backup.md']
+const PAGES = ['first-node.md', 'settings.md', 'retention.md', 'messages.md', 'connectors.md', 'monitoring.md', 'backup.md', 'git.md']
 
 test('the everyday tasks of the guide', { skip: without('/usr/bin/curl', '/usr/bin/amqp-consume') }, async (context) => {
   const reader = await GuideReader.open(context)

@@ -39,9 +39,13 @@ const samplesOf = (hookPort: number): Readonly<Record<string, Sample>> => ({
   },
   'acl-rules': {
     create: 'put it deny publish a/# --order -2 --user it --group g --client-id c --ip 10.0.0.0/8 --qos 1 --no-retain',
-    change: 'put it allow all b',
+    change: 'put it deny all b',
   },
-  bans: { create: `create address 10.1.0.0/16 --reason noisy --until ${TIME}`, remove: 'delete address 10.1.0.0/16' },
+  bans: {
+    create: `create address 10.1.0.0/16 --reason noisy --until ${TIME}`,
+    remove: 'delete address 10.1.0.0/16',
+    show: 'show address 10.1.0.0/16',
+  },
   'topic-settings': { create: 'put it filter=a/# max_age=1h max_bytes=1.5GB --order 3', change: 'update it max_age=2h --order 4' },
   'kafka-topics': { create: 'create it retention.ms=60000 --partitions 2', change: 'update it retention.ms=90000' },
   'kafka-views': { create: 'create view a/#', remove: 'delete view', show: 'show view' },

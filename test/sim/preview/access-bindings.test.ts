@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // The bindings of users, permissions, Kafka ACLs, tenants and runtime settings, called as a resource file calls them.
 import assert from 'node:assert/strict'
+import { originOf } from '#contract/resource/resource-routes'
 import { it } from 'node:test'
 import { must } from '#base/assert'
 import type { ApiRoute, Caller } from '#contract/http/route'
-import { guardOf } from '#contract/resource/binding'
+import { preconditionOf } from '#contract/resource/binding'
 import { areEqual } from '#contract/resource/item'
 import type { Fields } from '#contract/resource/resource'
 import type { AdminRequest } from '../operation/admin-client.ts'
@@ -19,7 +20,11 @@ const ALL = { configure: '.*', write: '.*', read: '.*' }
 type Items = Readonly<Record<string, readonly Fields[]>>
 
 function operatorOf(installation: Installation, routes: readonly ApiRoute[]) {
-  const boundOf = (name: string) => must(routes.find(({ resource }) => resource?.resource.name === name)?.resource, name)
+  const boundOf = (name: string) =>
+    must(
+      routes.map(originOf).find((origin) => origin?.resource.name === name),
+      name,
+    )
   /** Undefined if the item is stored already. */
   const plan = async (name: string, given: Fields) => {
     const bound = boundOf(name)
@@ -28,7 +33,7 @@ function operatorOf(installation: Installation, routes: readonly ApiRoute[]) {
     const item = (await binding.check?.(given, { current, tenant: undefined })) ?? given
     if (current !== undefined && areEqual(resource, item, binding.itemOf(current))) return undefined
     const planned = await binding.plan(item, current, REQUEST)
-    return () => planned.commit(guardOf(bound, given, current))
+    return () => planned.commit(preconditionOf(bound, given, current))
   }
   return {
     boundOf,

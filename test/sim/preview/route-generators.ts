@@ -105,6 +105,14 @@ export const TENANT_ROUTES: Readonly<Record<string, Draw>> = {
       ? { policies: [{ name: random.pick(POLICIES), ...drawPolicy(random) }] }
       : { permissions: [{ user: random.pick(USERS), ...drawPatterns(random) }] },
   ),
+  'POST /resources': withBody((random) => ({
+    items: random.pick([
+      [{ resource: 'policies', item: { name: random.pick(POLICIES), ...drawPolicy(random) } }],
+      [{ resource: 'topic-settings', item: { name: random.pick(ENTRIES), ...drawEntry(random) } }],
+      [{ resource: 'permissions', item: { username: random.pick(USERS), ...drawPatterns(random) } }],
+      ['first', 'second'].map((name) => ({ resource: 'acl-rules', item: { name, order: random.pick([1, 60]), ...drawRule(random) } })),
+    ]),
+  })),
   'POST /rocketmq/topics': withBody((random) => ({ name: 'readings', filter: random.pick(FILTERS) })),
   'DELETE /rocketmq/topics/{name}': named(['readings']),
   'PATCH /rocketmq/groups/{name}': named(['billing'], () => ({ attemptsMax: 1 })),

@@ -84,7 +84,8 @@ it('every route has a command, and every command has a route that accepts its ar
   const calls = COMMANDS.filter(({ call }) => call !== '')
   assert.deepEqual(routes.map(({ call }) => call).sort(), [...new Set(calls.map(({ call }) => call)), ...Object.keys(DECLARED_AS)].sort())
   const risky = new Set(routes.filter(({ isRisky }) => isRisky).map(({ call }) => call))
-  const misdeclared = calls.filter(({ call, preview }) => risky.has(call) !== (preview !== undefined))
+  // The commands for resource files always begin with a dry run.
+  const misdeclared = calls.filter(({ call, preview, shows }) => shows !== 'resources' && risky.has(call) !== (preview !== undefined))
   assert.deepEqual(
     misdeclared.map(({ words }) => words),
     [],
@@ -94,7 +95,7 @@ it('every route has a command, and every command has a route that accepts its ar
     const others = routes.filter((route) => DECLARED_AS[route.call] === call).flatMap(({ parameters }) => parameters)
     const parameters = new Set([...own, ...others.filter((place) => place.startsWith('query.'))])
     const fields = calls.filter((command) => command.call === call).flatMap(({ operands, options }) => [...operands, ...options])
-    const given = fields.map(({ key }) => key).filter((key) => !/^(body|local)\.|^query\.(limit|after|dryRun)$/.test(key))
+    const given = fields.map(({ key }) => key).filter((key) => !/^yes$|^(body|local)\.|^query\.(limit|after|dryRun)$/.test(key))
     assert.deepEqual([...new Set(given)].sort(), [...parameters].sort(), call)
   }
 })

@@ -60,7 +60,7 @@ function recordStore<Item extends Owner>(deps: AdminDeps, resource: Resource, it
           const after = edit(permissions.recordOf(key.username), key.username)
           return [...effects(), ...(after === undefined ? [] : await accessPreviews.setPermissions([after]))]
         },
-        commit: (guard) => commit((record) => guard(itemIn(record, key))),
+        commit: (precondition) => commit((record) => precondition(itemIn(record, key))),
       }
     },
     afterWrite: () => managedSecurity.applyEverywhere(),

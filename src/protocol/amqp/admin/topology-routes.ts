@@ -47,7 +47,7 @@ export function topologyRoutes<R extends Resource, Stored>(
       const { effects, commit } = plan()
       return {
         effects: (context) => translated(async () => (await effects?.(context)) ?? []),
-        commit: (guard) => translated(() => commit(() => guard(read(item)))),
+        commit: (precondition) => translated(() => commit(() => precondition(read(item)))),
       }
     })
   return resourceRoutes(resource, {

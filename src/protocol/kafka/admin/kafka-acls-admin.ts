@@ -104,7 +104,7 @@ export function kafkaAclRoutes(deps: Deps): readonly ApiRoute[] {
   ]
 }
 
-/** An ACL has no settings that a concurrent write could lose, so the commit needs no guard. */
+/** An ACL has no settings that a concurrent write could lose, so the commit needs no precondition. */
 function plan(deps: Deps, added: readonly AclBinding[], deleted: readonly AclBinding[]) {
   const problem = added.map(({ user }) => deps.shared.scopes.security.unmatchableUser(user)).find(Boolean)
   if (problem !== undefined) throw invalidField('body.principal', problem)

@@ -3,7 +3,7 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { invalidField } from '#contract/http/route'
-import type { Guard } from '#contract/resource/binding'
+import type { Precondition } from '#contract/resource/binding'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
 import { type Precondition, Refusal } from '../topic/refusal.ts'
 import type { SettingChange } from '../topic/setting/topic-settings.ts'
@@ -25,15 +25,15 @@ export function throwIfRefused<Outcome>(outcome: Outcome | Refusal): Outcome {
   throw new PlatformError(error === KAFKA_ERROR.unknownTopicOrPartition ? ERROR_CODES.notFound : ERROR_CODES.conflict, message)
 }
 
-/** A plan's `commit`. The guard's error is thrown afterwards, because inside the batch it would fail the other writers too. */
+/** A plan's `commit`. The precondition's error is thrown afterwards, because inside the batch it would fail the other writers too. */
 export const guardedCommit =
   <Stored>(write: (precondition: Precondition<Stored>) => Promise<unknown>) =>
-  async (guard: Guard<Stored>): Promise<void> => {
+  async (precondition: Precondition<Stored>): Promise<void> => {
     let failure: unknown
     const outcome = await write((stored) => {
       try {
         failure = undefined
-        guard(stored)
+        precondition(stored)
         return undefined
       } catch (error) {
         failure = error

@@ -101,7 +101,7 @@ function groupRoutes({ config, ports }: RocketmqContext, groups: Groups): readon
     check: ({ name, settings }) => ({ name, settings: settingsJson(settingsOf(settings, 'body.settings')) }),
     plan: ({ name, settings }, _, { options }) => {
       const changed = settingsOf({ ...settings, ...options }, 'body')
-      return { commit: (guard) => store.configure(name, changed, (group) => guard(group && [name, group])) }
+      return { commit: (precondition) => store.configure(name, changed, (group) => precondition(group && [name, group])) }
     },
     planDeletion: async ([name, { topics }]) => {
       if ((await groups.members.inCluster([name])).answers.some(({ value }) => value.length > 0))
@@ -112,7 +112,7 @@ function groupRoutes({ config, ports }: RocketmqContext, groups: Groups): readon
           config().rocketmq.groupStart === 'earliest'
             ? []
             : lossOf('backlog-loss', message, await estimate(backlogOf(groups, ports.clock, name, topics))),
-        commit: (guard) => store.delete(name, (group) => guard(group && [name, group])),
+        commit: (precondition) => store.delete(name, (group) => precondition(group && [name, group])),
       }
     },
   })

@@ -12,7 +12,7 @@ import type { VersionedTable } from '#contract/client/cluster/cluster-table'
 import { currentExtent } from '#contract/client/confirmation'
 import type { LogId, Position } from '#contract/client/engine-client'
 import { RANGE_QUEUES_MAX } from '#contract/client/range-queue-client'
-import type { Guard } from '#contract/resource/binding'
+import type { Precondition } from '#contract/resource/binding'
 import type { RocketmqContext } from '../context.ts'
 import type { Topic } from '../topic.ts'
 import { type Group, type GroupSettings, NEW_GROUP, queueOf, type Subscription } from './group.ts'
@@ -102,9 +102,9 @@ export class GroupStore implements Component {
     ports.logger.log('info', 'a group starts at the oldest stored message', { group, topic: topic.name, advice })
   }
 
-  configure(name: string, settings: GroupSettings, guard?: Guard<Group>): Promise<void> {
+  configure(name: string, settings: GroupSettings, precondition?: Precondition<Group>): Promise<void> {
     return this.#update(name, (stored) => {
-      guard?.(this.#table.entries.get(name))
+      precondition?.(this.#table.entries.get(name))
       return { ...stored, ...settings }
     })
   }
@@ -131,9 +131,9 @@ export class GroupStore implements Component {
   }
 
   /** Removes the row last, so that a failed deletion can be repeated. */
-  async delete(group: string, guard?: Guard<Group>): Promise<void> {
+  async delete(group: string, precondition?: Precondition<Group>): Promise<void> {
     const { rangeQueues } = this.#context.engine
-    guard?.(this.#table.entries.get(group))
+    precondition?.(this.#table.entries.get(group))
     const revision = this.#table.revisionOf(group)
     for (const subscription of [...this.get(group).topics.map((topic) => ({ group, topic })), redriveSubscriptionOf(group)])
       await this.#inEachLog(subscription.topic, (log) => rangeQueues.delete(queueOf(subscription, log)))

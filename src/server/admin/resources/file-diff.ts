@@ -11,6 +11,7 @@ import { areEqual, describeItem, identityOf, itemFieldsOf, keyFieldsOf, pick } f
 import type { Fields, Resource } from '#contract/resource/resource'
 import { FILE_ENTRY } from '#contract/resource/resource-file'
 import { RESOURCES } from '#contract/resource/resources'
+import { TENANTS } from '#contract/resource/tenants'
 import { type StoredItem, storedItems, suspendedWarning } from './export.ts'
 import { FileProblems } from './file-problems.ts'
 import { type Owner, ownershipKey } from './ownership.ts'
@@ -18,8 +19,6 @@ import type { Collection, ResourceScope } from './resource-scope.ts'
 
 /** Items that are read or written together, so that they share reads and commits. */
 export const CONCURRENCY = 64
-
-const TENANTS = 'tenants'
 
 export interface Change {
   /** The entry's place in the file. Undefined for a deletion. */
@@ -133,7 +132,10 @@ class Differ {
   /** A tenant that is suspended before or after the file has no running instance to read or write its items. */
   #stateOf(tenant: string): 'active' | 'suspended' | 'missing' | 'new' {
     const state = this.#scope.stateOf(tenant)
-    const inFile = this.#groupOf(TENANTS, DEFAULT_TENANT_NAME)?.items.get(JSON.stringify({ name: tenant }))
+    const inFile = this.#groups
+      .get(DEFAULT_TENANT_NAME)
+      ?.get(TENANTS)
+      ?.items.get(identityOf(TENANTS, { name: tenant }))
     if (inFile?.['state'] === 'suspended') return 'suspended'
     return state === 'missing' && inFile !== undefined ? 'new' : state
   }

@@ -7,7 +7,7 @@ import type { Effect } from '#contract/change/effect'
 import { effectsOfDryRun, type PreviewContext } from '#contract/http/preview'
 import type { Caller } from '#contract/http/route'
 import { DEFAULT_TENANT_NAME } from '#contract/record/tenant'
-import { guardOf } from '#contract/resource/binding'
+import { preconditionOf } from '#contract/resource/binding'
 import { describeItem } from '#contract/resource/item'
 import type { Fields } from '#contract/resource/resource'
 import { type Change, CONCURRENCY, type Group } from './file-diff.ts'
@@ -67,15 +67,15 @@ export async function planUnit(group: Group, collection: Collection, changes: re
   const edits = changes.map((change) => ({
     item: change.after,
     current: change.before?.stored,
-    guard: guardOf(collection, subjectOf(change), change.before?.stored),
+    precondition: preconditionOf(collection, subjectOf(change), change.before?.stored),
   }))
-  const [{ item, current, guard }] = edits as [(typeof edits)[number]]
+  const [{ item, current, precondition }] = edits as [(typeof edits)[number]]
   if (binding.planAll !== undefined) {
     const plan = await binding.planAll(edits, request)
     return { effects: async (context) => (await plan.effects?.(context)) ?? [], commit: () => plan.commit() }
   }
   const plan = await (item === undefined ? binding.planDeletion(current, request) : binding.plan(item, current, request))
-  return { effects: async (context) => (await plan.effects?.(context)) ?? [], commit: () => plan.commit(guard) }
+  return { effects: async (context) => (await plan.effects?.(context)) ?? [], commit: () => plan.commit(precondition) }
 }
 
 export interface ReviewOptions {

@@ -8,6 +8,7 @@ import { type ApiRoute, type Caller, routeName } from '#contract/http/route'
 import { DEFAULT_TENANT, DEFAULT_TENANT_NAME, type TenantId } from '#contract/record/tenant'
 import type { BoundResource } from '#contract/resource/binding'
 import type { Resource } from '#contract/resource/resource'
+import { originOf } from '#contract/resource/resource-routes'
 import { RESOURCES } from '#contract/resource/resources'
 import { type TenantRoutes, untilStopped } from '../tenant-selector.ts'
 
@@ -68,11 +69,13 @@ export class ResourceScope {
   }
 
   async open(resource: Resource, tenant: string): Promise<Collection> {
-    const route = this.#deps.routes.find((one) => one.resource?.resource === resource)
-    if (route?.resource === undefined) throw new PlatformError(ERROR_CODES.notReady, `this node does not serve ${resource.name}`)
-    if (tenant === DEFAULT_TENANT_NAME) return { ...route.resource, tenant, run: (work) => work() }
+    const route = this.#deps.routes.find((one) => originOf(one)?.resource === resource)
+    const bound = originOf(route)
+    if (route === undefined || bound === undefined)
+      throw new PlatformError(ERROR_CODES.notReady, `this node does not serve ${resource.name}`)
+    if (tenant === DEFAULT_TENANT_NAME) return { ...bound, tenant, run: (work) => work() }
     const instance = await this.#deps.openTenant(tenant)
-    const own = must(instance.routes.get(routeName(route))?.resource, 'every instance has the per-tenant routes')
+    const own = must(originOf(instance.routes.get(routeName(route))), 'every instance has the per-tenant routes')
     return { ...own, tenant, run: (work) => untilStopped(instance, work()) }
   }
 }
