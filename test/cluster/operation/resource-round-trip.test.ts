@@ -45,8 +45,8 @@ const PER_TENANT = `
   acl-rules put closed deny publish closed --user ann
   kafka-acls create deny ann topic orders write
   bans create username thief --reason stolen --until 2099-01-01
-  connectors put alerts type=transform filter=readings/# where=payload.temp>30 topic=alerts
-  connectors put resting type=transform filter=other/# topic=copies
+  connectors put alerts type=republish filter=readings/# where=payload.temp>30 topic=alerts
+  connectors put resting type=republish filter=other/# topic=copies
   connectors pause resting`
 
 async function start(context: TestContext, nodes: number) {
