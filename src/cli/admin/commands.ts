@@ -29,7 +29,7 @@ import { SPLIT_COMMANDS } from './noun/split-commands.ts'
 import { TENANT_COMMANDS } from './noun/tenant-commands.ts'
 import { UPGRADE_COMMANDS } from './noun/upgrade-commands.ts'
 import { resourceCommand } from './resource-commands.ts'
-import { RESOURCE_FILE_COMMANDS } from './resources/resource-commands.ts'
+import { RESOURCE_FILE_COMMANDS } from './noun/resource-file-commands.ts'
 
 const SHELLS = ['bash', 'zsh', 'fish'] as const
 

@@ -138,7 +138,7 @@ test('an export recreates the configuration on an empty cluster', async (context
     ),
   ]
   for (const line of commands) await source.ctl.done(line, SCHEMA)
-  for (const prefix of ['', 'acme/']) {
+  for (const prefix of ['', 'acme+']) {
     const connection = await shopOf(source, prefix)
     await (await openChannel(connection)).assertQueue('receipts', RECEIPTS)
     await connection.close()
@@ -194,7 +194,7 @@ test('an export recreates the configuration on an empty cluster', async (context
     assert.equal(await auditSize(), before)
   })
 
-  for (const prefix of ['', 'acme/'])
+  for (const prefix of ['', 'acme+'])
     await context.test(`the clients of ${prefix || 'default'} are treated alike`, async () => {
       const expected = {
         ...Object.fromEntries((prefix === '' ? DRIVERS : [MQTT]).map(({ name }) => [name, [true, false, false, false]])),

@@ -46,6 +46,8 @@ const VIEWS = [
     'kafka/topics',
     'kafka/views',
     'kafka/acls',
+    'kafka/quotas',
+    'kafka/group-settings',
     'rocketmq/topics',
     'kafka/groups/NAME/offsets',
     'kafka/transactions',
@@ -77,6 +79,8 @@ const creations = (name: string, value: string): Readonly<Record<string, unknown
   'PUT /connectors/{name}': { settings: sink(value) },
   'POST /kafka/views': { name: `view-${name}`, filter: `viewed/${value}` },
   'POST /kafka/acls': { resourceType: 'topic', name: `closed-${name}`, principal: value, operation: 'read' },
+  'PUT /kafka/quotas/{entity}': { producerByteRate: 1e9 },
+  'PUT /kafka/group-settings/{group}': { settings: { 'share.auto.offset.reset': 'earliest' } },
   'POST /rocketmq/topics': { name: `view-${name}`, filter: `viewed/${value}` },
   'POST /kafka/topics': { name, partitions: 1 },
   'POST /kafka/topics/{name}/messages': { payload: value },
@@ -113,6 +117,7 @@ const bodies = (name: string): Readonly<Record<string, unknown>> => ({
   'POST /messages/import': { topic: name, payload: OWN, qos: 1 },
   'POST /kafka/import': { kafkaTopic: name, payload: OWN },
   'POST /amqp/import': { queue: name, payload: OWN },
+  'POST /resources': { items: [{ resource: 'queues', item: { name: `applied-${name}`, arguments: { note: OWN } } }] },
   'POST /connector-preview': { settings: { ...sink(OWN), filter: name }, last: 5 },
 })
 
@@ -130,7 +135,9 @@ async function populate(fixture: TenantFixture, tenant: string, name: string, va
   for (const [call, body] of Object.entries(creations(name, value))) {
     const [method = '', path = ''] = call.split(' ')
     // The operators of `default` are those of the cluster.
-    await fixture.at(1, tenant === 'default' ? undefined : tenant).api.ask(method, path.replaceAll(/\{\w+\}/g, name), body)
+    await fixture
+      .at(1, tenant === 'default' ? undefined : tenant)
+      .api.ask(method, path.replace('{entity}', `user=${name}`).replaceAll(/\{\w+\}/g, name), body)
   }
   const [mqtt, kafka] = [await fixture.connect(MQTT, login), await fixture.connect(KAFKA, login)]
   const [amqp, rocketmq] = [await fixture.connect(AMQP, login), await fixture.connect(ROCKETMQ, login)]
@@ -172,7 +179,7 @@ const FIXED_PARAMS: Readonly<Record<string, string>> = { kind: 'client-id', vers
 
 function pathWith(template: string, name: string, id: string): string {
   return template.replaceAll(/\{(\w+)\}/g, (_, param: string) =>
-    encodeURIComponent(param === 'id' ? id : param === 'value' ? `banned-${name}` : (FIXED_PARAMS[param] ?? name)),
+    encodeURIComponent({ ...FIXED_PARAMS, id, value: `banned-${name}`, entity: `user=${name}` }[param] ?? name),
   )
 }
 
