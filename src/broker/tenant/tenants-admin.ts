@@ -50,6 +50,7 @@ export function tenantRoutes(deps: TenantsAdminDeps): readonly ApiRoute[] {
       await table.upToDate()
       return canSeeTenant(caller, name) ? table.named(name) : undefined
     },
+    cached: ({ name }, caller) => (canSeeTenant(caller, name) ? table.named(name) : undefined),
     itemOf: ({ name, state, settings }) => itemWith(name, state, settings),
     show,
     list: ({ limit = Number.POSITIVE_INFINITY, after = '' }, caller) => {

@@ -74,6 +74,11 @@ export class ConnectorEditor {
     return [...this.#connectors.known].flatMap(([name, connector]) => (connector.isFileDefined ? [] : { name, ...connector }))
   }
 
+  cached(name: string): NamedConnector | undefined {
+    const connector = this.#connectors.known.get(name)
+    return connector && { name, ...connector }
+  }
+
   async find(name: string): Promise<NamedConnector | undefined> {
     return this.#connectorOf(name, await this.#connectors.entries.read(name))
   }

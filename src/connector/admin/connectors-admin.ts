@@ -74,6 +74,7 @@ export function connectorRoutes(service: ConnectorService, editor: ConnectorEdit
     ...resourceRoutes<typeof CONNECTORS, NamedConnector>(CONNECTORS, {
       all: () => editor.all(),
       find: ({ name }) => editor.find(name),
+      cached: ({ name }) => editor.cached(name),
       itemOf,
       show,
       list: async ({ limit }) => {

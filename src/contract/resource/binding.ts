@@ -55,6 +55,8 @@ export interface Binding<R extends Resource, Stored> {
   all(caller: Caller): Awaitable<Iterable<Stored>>
   /** Must see every change that was acknowledged before the call, on any node. */
   find(key: KeyOf<R>, caller: Caller): Awaitable<Stored | undefined>
+  /** The node's cached item, so that `show` also works without a quorum. */
+  cached?(key: KeyOf<R>, caller: Caller): Stored | undefined
   /** The item from which `plan` would store the same again. It has no state or timestamps. */
   itemOf(stored: Stored): ItemOf<R>
   /** By default the item without its secrets. */

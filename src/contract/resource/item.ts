@@ -44,5 +44,10 @@ export function describeItem({ noun, scope = {}, key }: Resource, item: Fields):
   const within = Object.entries(pick(item, Object.keys(scope))).flatMap(([name, value]) =>
     typeof value !== 'boolean' ? `in ${name} ${quoted(value)}` : value ? `(${name})` : [],
   )
-  return [noun, ...Object.values(pick(item, Object.keys(key))).map(quoted), ...within].join(' ')
+  const parts = Object.entries(pick(item, Object.keys(key))).filter(([, value]) => quoted(value) !== "'{}'")
+  const named =
+    parts.length > 2
+      ? [`(${parts.map(([name, value]) => `${name} ${quoted(value)}`).join(', ')})`]
+      : parts.map(([, value]) => quoted(value))
+  return [noun, ...named, ...within].join(' ')
 }

@@ -138,7 +138,7 @@ function routeOf(bound: BoundResource, name: OperationName, operation: Operation
   const fieldsIn = ({ params, query, body }: Request): Fields => ({ ...params, ...query, ...body })
   const show = async (request: Request): Promise<Fields> => {
     const key = pick(fieldsIn(request), keyFieldsOf(resource))
-    const stored = await binding.find(key, request.caller)
+    const stored = binding.cached?.(key, request.caller) ?? (await binding.find(key, request.caller))
     if (stored === undefined) throw notFound(resource, key)
     const item = binding.itemOf(stored)
     request.setEtag(etagOf(resource, item))

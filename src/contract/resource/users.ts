@@ -89,6 +89,8 @@ export const ANONYMOUS_ACCESS = resource({
     allowed: z.boolean().describe('Accept clients without credentials. An acceptance counts only while the cluster has a user.'),
   },
   dependsOn: ['config'],
+  // Without the decision, a cluster whose users are pruned too would admit everybody.
+  isNeverPruned: true,
   role: 'admin',
   risk: 'access',
   operations: { show: { summary: "Show the cluster's stored decision about anonymous clients" } },

@@ -43,7 +43,7 @@ const PER_TENANT = `
   permissions put idle .* .* .*
   permissions delete idle
   acl-rules put closed deny publish closed --user ann
-  kafka-acls create deny ann topic orders write
+  kafka-acls create deny ann topic closed write
   bans create username thief --reason stolen --until 2099-01-01
   connectors put alerts type=republish filter=readings/# where=payload.temp>30 topic=alerts
   connectors put resting type=republish filter=other/# topic=copies

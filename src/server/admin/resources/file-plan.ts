@@ -114,8 +114,10 @@ export async function reviewSteps(steps: readonly Step[], { caller, clock, share
       )
       if (!isRefusal(error) || !(mayBeResolved || unit.some(({ prerequisites }) => prerequisites.length > 0)))
         return problems.addError(first.index, error, first.after === undefined ? `cannot prune the ${describeChange(group, first)}: ` : '')
-      if (first.before !== undefined)
-        effects.set(first, [{ kind: 'notice', message: `its effects are unknown until the earlier changes are made: ${error.message}` }])
+      if (first.before === undefined) return
+      const kind = resource.risk === 'data-loss' || resource.risk === 'both' ? 'data-loss' : 'notice'
+      const unknown = kind === 'notice' ? 'its effects are unknown' : 'it may lose data, and cannot be previewed'
+      effects.set(first, [{ kind, message: `${unknown} until the earlier changes are made: ${error.message}` }])
     }
   }
   for (const step of steps) {
