@@ -23,13 +23,13 @@ import { CONTEXT_COMMANDS } from './noun/context-commands.ts'
 import { KAFKA_COMMANDS } from './noun/kafka-commands.ts'
 import { MOVE_COMMANDS } from './noun/move-commands.ts'
 import { NODE_COMMANDS, OPERATOR_COMMANDS, STORAGE_COMMANDS } from './noun/node-commands.ts'
+import { RESOURCE_FILE_COMMANDS } from './noun/resource-file-commands.ts'
 import { ROCKETMQ_COMMANDS } from './noun/rocketmq-commands.ts'
 import { SCHEMA_COMMANDS } from './noun/schema-commands.ts'
 import { SPLIT_COMMANDS } from './noun/split-commands.ts'
 import { TENANT_COMMANDS } from './noun/tenant-commands.ts'
 import { UPGRADE_COMMANDS } from './noun/upgrade-commands.ts'
 import { resourceCommand } from './resource-commands.ts'
-import { RESOURCE_FILE_COMMANDS } from './noun/resource-file-commands.ts'
 
 const SHELLS = ['bash', 'zsh', 'fish'] as const
 

@@ -139,7 +139,7 @@ test('every route is audited, without secrets', async (context) => {
   }
 
   await context.test('the schema registry', async () => {
-    const routes = registryRoutes({} as never, {} as never)
+    const routes = registryRoutes({ settings: {} } as never, {} as never)
     const changes = routes.filter(({ action, path }) => action !== 'read' && !path.startsWith('/compatibility/'))
     await walk('registry', `${origin}/registry`, changes)
   })

@@ -300,7 +300,7 @@ it("a tenant's administrator gets only its own data from every route, and change
   // A logout would end the walker's token.
   const operations = (await operationsOf(port)).filter(({ path }) => path !== '/api/v1/logout')
   // Only their methods and paths are used.
-  const registry = registryRoutes({} as never, {} as never)
+  const registry = registryRoutes({ settings: {} } as never, {} as never)
   for (const isRead of [true, false]) {
     for (const operation of inOrder(operations, isRead)) await walkAdmin(operation)
     for (const route of inOrder(registry, isRead)) await walkRegistry(route)

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // The bindings of users, permissions, Kafka ACLs, tenants and runtime settings, called as a resource file calls them.
 import assert from 'node:assert/strict'
-import { originOf } from '#contract/resource/resource-routes'
 import { it } from 'node:test'
 import { must } from '#base/assert'
 import type { ApiRoute, Caller } from '#contract/http/route'
 import { preconditionOf } from '#contract/resource/binding'
 import { areEqual } from '#contract/resource/item'
 import type { Fields } from '#contract/resource/resource'
+import { originOf } from '#contract/resource/resource-routes'
 import type { AdminRequest } from '../operation/admin-client.ts'
 import { type Installation, OBSERVER, PASSWORD } from './installation.ts'
 import { PreviewSimulation } from './preview-simulation.ts'

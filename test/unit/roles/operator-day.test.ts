@@ -78,7 +78,7 @@ it('every route has a command, and every command has a route that accepts its ar
       call: `${method.toUpperCase()} ${path.replace('/api/v1', '')}`,
       parameters: parameters
         .map(({ in: part, name }) => `${part}.${name}`)
-        .filter((place) => !/^query\.(limit|after|partial|tenant|dryRun)$/.test(place)),
+        .filter((place) => !/^header\.|^query\.(limit|after|partial|tenant|dryRun)$/.test(place)),
     })),
   )
   const calls = COMMANDS.filter(({ call }) => call !== '')

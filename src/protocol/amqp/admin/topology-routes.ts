@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// What the resources of the topology have in common: how they are read and guarded, who owns them, and how refusals are reported.
+// What the resources of the topology have in common: how they are read and compared, who owns them, and how refusals are reported.
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { bestEffort } from '#contract/http/preview'

@@ -5,7 +5,7 @@ import type { Row } from '#contract/resource/binding'
 import { KAFKA_GROUP_SETTINGS } from '#contract/resource/kafka-group-settings'
 import { resourceRoutes } from '#contract/resource/resource-routes'
 import type { GroupOverrides, GroupSettings } from '../topic/setting/group-settings.ts'
-import { changesOf, guardedCommit, sortedByName, throwIfRefused } from './refusals.ts'
+import { changesOf, conditionalCommit, sortedByName, throwIfRefused } from './refusals.ts'
 
 type Stored = Row<GroupOverrides>
 
@@ -17,7 +17,7 @@ export function kafkaGroupSettingsRoutes(groups: GroupSettings): readonly ApiRou
     return [...groups.overrides].sort(([a], [b]) => (a < b ? -1 : 1))
   }
   const plan = (group: string, settings: Parameters<typeof changesOf>[0]) => ({
-    commit: guardedCommit<Stored>((refusalOf) =>
+    commit: conditionalCommit<Stored>((refusalOf) =>
       groups.alter(group, changesOf(settings), {
         validateOnly: false,
         replacesAll: true,

@@ -11,7 +11,7 @@ import { resourceRoutes } from '#contract/resource/resource-routes'
 import type { ClientQuotas, Quota, QuotaKind } from '../quota/client-quotas.ts'
 import { planQuota } from '../quota/quota-services.ts'
 import { READ_DEADLINE_MS, type TableChange, updateTable } from '../security/cluster-admin.ts'
-import { guardedCommit, throwIfRefused } from './refusals.ts'
+import { conditionalCommit, throwIfRefused } from './refusals.ts'
 
 type Item = ItemOf<typeof KAFKA_QUOTAS>
 
@@ -48,7 +48,7 @@ export function kafkaQuotaRoutes({ table }: ClientQuotas): readonly ApiRoute[] {
   const plan = (item: Item) => {
     const { key, apply } = changeOf(item)
     return {
-      commit: guardedCommit<Quota>((refusalOf) => writes.add({ key, apply: (stored) => (refusalOf(stored) ? stored : apply(stored)) })),
+      commit: conditionalCommit<Quota>((refusalOf) => writes.add({ key, apply: (stored) => (refusalOf(stored) ? stored : apply(stored)) })),
     }
   }
   const all = async (): Promise<readonly Quota[]> => {

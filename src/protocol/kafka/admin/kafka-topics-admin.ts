@@ -23,7 +23,7 @@ import { modelOf } from '../topic/topic-index.ts'
 import { type KnownTopic, knownTopicOf } from '../topic/topics.ts'
 import { estimateLoss } from './loss-estimate.ts'
 import { type ClusterPartitionStats, PartitionStatsCollector } from './partition-stats.ts'
-import { changesOf, guardedCommit, sortedByName, throwIfRefused } from './refusals.ts'
+import { changesOf, conditionalCommit, sortedByName, throwIfRefused } from './refusals.ts'
 
 export const KAFKA_TAG = 'Kafka'
 
@@ -186,7 +186,7 @@ async function planAlteration(
 }
 
 const commitOf = ({ context }: TopicDeps, name: string, write: (options: ChangeOptions) => Promise<unknown>) =>
-  guardedCommit<KnownTopic>((refusalOf) =>
+  conditionalCommit<KnownTopic>((refusalOf) =>
     write({ precondition: (entry) => refusalOf(entry && knownTopicOf(name, entry, context.config())) }),
   )
 

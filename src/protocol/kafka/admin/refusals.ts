@@ -5,7 +5,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { invalidField } from '#contract/http/route'
 import type { Precondition } from '#contract/resource/binding'
 import { KAFKA_ERROR, type KafkaError } from '../codec/kafka-error.ts'
-import { type Precondition, Refusal } from '../topic/refusal.ts'
+import { Refusal } from '../topic/refusal.ts'
 import type { SettingChange } from '../topic/setting/topic-settings.ts'
 
 /** The request field that each error refers to. */
@@ -26,8 +26,8 @@ export function throwIfRefused<Outcome>(outcome: Outcome | Refusal): Outcome {
 }
 
 /** A plan's `commit`. The precondition's error is thrown afterwards, because inside the batch it would fail the other writers too. */
-export const guardedCommit =
-  <Stored>(write: (precondition: Precondition<Stored>) => Promise<unknown>) =>
+export const conditionalCommit =
+  <Stored>(write: (refuse: (stored: Stored | undefined) => Refusal | undefined) => Promise<unknown>) =>
   async (precondition: Precondition<Stored>): Promise<void> => {
     let failure: unknown
     const outcome = await write((stored) => {
