@@ -81,15 +81,21 @@ export class ConnectorApi {
   }
 
   async ask(method: string, path: string, body?: unknown): Promise<unknown> {
+    const text = await this.text(method, path, body)
+    return text === '' ? undefined : JSON.parse(text)
+  }
+
+  /** The reply as it was sent. A Buffer is sent as it is too. */
+  async text(method: string, path: string, body?: unknown): Promise<string> {
     const { status, text } = await this.#send(method, path, body)
     assert.ok(status < 300, `${method} ${path}: ${status} ${text}`)
-    return text === '' ? undefined : JSON.parse(text)
+    return text
   }
 
   async #send(method: string, path: string, body?: unknown): Promise<{ readonly status: number; readonly text: string }> {
     // The node may close a keep-alive connection just as it is reused.
     const headers = { authorization: `Bearer ${this.#token}`, 'content-type': 'application/json', connection: 'close' }
-    const request = { method, headers, ...(body !== undefined && { body: JSON.stringify(body) }) }
+    const request = { method, headers, ...(body !== undefined && { body: Buffer.isBuffer(body) ? String(body) : JSON.stringify(body) }) }
     const response = await fetch(`http://127.0.0.1:${this.port}/api/v1${path}`, request)
     return { status: response.status, text: await response.text() }
   }

@@ -66,6 +66,11 @@ export async function acceptEffects(page: Page, effect: string | RegExp): Promis
   await dialog.getByRole('button', { name: 'Apply' }).click()
 }
 
+/** Types into the fields with these labels. */
+export async function fillIn(form: Locator, fields: Readonly<Record<string, string>>): Promise<void> {
+  for (const [label, text] of Object.entries(fields)) await form.getByLabel(label, { exact: true }).fill(text)
+}
+
 /** Follows a link of the menu, after expanding its group. */
 export async function openSection(page: Page, name: string): Promise<void> {
   const link = page.getByRole('navigation', { name: 'Sections' }).getByRole('link', { name, exact: true, includeHidden: true })
@@ -77,12 +82,14 @@ export async function openSection(page: Page, name: string): Promise<void> {
 
 export const visit = (page: Page, path: string) => page.goto(new URL(`#/${path}`, page.url()).href)
 
-/** Neither the page nor a table scrolls sideways, on a phone or a laptop. */
+/** No page, table or dialog scrolls sideways, on a phone or a laptop. */
 export async function checkLayout(page: Page, name: string): Promise<void> {
   for (const size of [PHONE, LAPTOP]) {
     await page.setViewportSize(size)
     await screenshot(page, `${name.replaceAll(' ', '-')}-${size.width}`)
-    const fits = await page.evaluate("[...document.querySelectorAll('html, .table')].every((box) => box.scrollWidth <= box.clientWidth)")
+    const fits = await page.evaluate(
+      "[...document.querySelectorAll('html, .table, dialog[open]')].every((box) => box.scrollWidth <= box.clientWidth)",
+    )
     assert.ok(fits, `${name} at ${size.width}`)
   }
 }

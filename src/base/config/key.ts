@@ -15,6 +15,8 @@ export interface Kind<T> {
   readonly expected: string
   /** Present when values may hold secrets or references to them; see secret-key.ts. */
   readonly secret?: { readonly isPublicUrl: boolean; readonly isDeferred: boolean; readonly pattern: { test(text: string): boolean } }
+  /** All values, if they are a closed set of words. */
+  readonly choices?: readonly string[]
   /** Values are file paths and may start with the home directory. */
   readonly path?: boolean
   /** A more specific replacement for `expected`, given the rejected value. */
@@ -382,6 +384,7 @@ export function choice<const T extends string>(options: (KeyOptions<T> | ColumnO
   const parse = (value: unknown): T | undefined => memberOf(options, value)
   return entry(options, {
     expected: `one of ${options.values.map((value) => `"${value}"`).join(', ')}`,
+    choices: options.values,
     explain: (value) => options.explain?.(value),
     parse,
     parseText: parse,

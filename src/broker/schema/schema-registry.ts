@@ -33,6 +33,8 @@ export interface AddOptions extends GivenNumbers {
    */
   readonly api?: 'admin' | 'registry'
   readonly normalizes?: boolean
+  /** Throws to refuse the addition. No version is added between its call and the write. */
+  readonly precondition?: () => void
 }
 
 /** The rules by which a new version is judged. */
@@ -190,6 +192,7 @@ export class SchemaRegistry {
     const { api = 'admin' } = options
     for (;;) {
       const serial = this.versions.nextSerial
+      options.precondition?.()
       const same = await this.findDuplicate(name, source, options)
       if (same !== undefined) return same
       const admission = this.#admissionOf(name, api)

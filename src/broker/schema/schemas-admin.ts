@@ -11,7 +11,7 @@ import { type ApiRoute, COUNT_PARAM, firstOf, plannedRoute, route, TIME, withFie
 import type { ItemPlan } from '#contract/resource/binding'
 import { etagOf } from '#contract/resource/item'
 import { asQuery } from '#contract/resource/operation-fields'
-import { notFound, resourceRoutes } from '#contract/resource/resource-routes'
+import { notFound, requireCondition, resourceRoutes } from '#contract/resource/resource-routes'
 import { COMPATIBILITY, SCHEMA_REGISTRY, SCHEMA_STANDING, SCHEMA_TEXT, SCHEMA_TYPE, SCHEMAS } from '#contract/resource/schemas'
 import type { SchemaGuards } from './schema-guards.ts'
 import { itemOf, SchemaItems } from './schema-items.ts'
@@ -75,9 +75,7 @@ export function schemaRoutes(registry: SchemaRegistry, guards: SchemaGuards, sha
       },
       async ({ params: { name }, setEtag }) => {
         const subject = subjectOf(registry, name)
-        setEtag(
-          etagOf(SCHEMAS, itemOf({ name, settings: registry.settings.own(name), versions: registry.versions.bySubject.get(name) ?? [] })),
-        )
+        setEtag(etagOf(SCHEMAS, storedItem(registry, name)))
         return { data: subject.versions.map((version) => ({ ...shownOf(version), schema: version.schema })), meta: standingOf(subject) }
       },
     ),
@@ -116,10 +114,14 @@ const changeRoutes = (registry: SchemaRegistry, items: SchemaItems): readonly Ap
         .strictObject({ type: SCHEMA_TYPE, schema: SCHEMA_TEXT })
         .meta({ examples: [{ type: 'json', schema: '{"type": "object", "required": ["temp"]}' }] }),
       reply: ADDED,
-      failures: [ERROR_CODES.conflict, ERROR_CODES.quotaExceeded],
+      failures: [ERROR_CODES.conflict, ERROR_CODES.preconditionFailed, ERROR_CODES.quotaExceeded],
       risk: 'none',
     },
-    async ({ params: { name }, body }) => shownOf(await withField('body.schema', () => registry.add(name, { ...body, references: [] }))),
+    async ({ params: { name }, body, condition }) => {
+      const precondition = () =>
+        requireCondition(SCHEMAS, { name }, registry.subjects.has(name) ? storedItem(registry, name) : undefined, condition)
+      return shownOf(await withField('body.schema', () => registry.add(name, { ...body, references: [] }, { precondition })))
+    },
   ),
   route(
     {
@@ -186,6 +188,9 @@ function subjectOf({ subjects }: SchemaRegistry, name: string): Subject {
   if (subject === undefined) throw notFound(SCHEMAS, { name })
   return subject
 }
+
+const storedItem = ({ settings, versions }: SchemaRegistry, name: string) =>
+  itemOf({ name, settings: settings.own(name), versions: versions.bySubject.get(name) ?? [] })
 
 const removalOf = ({ keepIds }: { readonly keepIds?: unknown }) => (keepIds ? 'delete' : 'erase')
 

@@ -44,19 +44,22 @@ const BATCH_BYTES = 1024 * 1024
 /** With a larger `batch_records`, a batch gets this much for each record. */
 const RECORD_BYTES = 640
 
-const EXPRESSION = z.string().max(10_000)
+const EXPRESSION = z.string().max(10_000).meta({ 'x-multiline': true })
 
 /** Keys of connectors of all types. */
 const COMMON_SCHEMA = z.strictObject({
   type: z.string().describe('The sink or source type.'),
   filter: z
     .union([FILTER, z.array(FILTER).min(1).max(100)])
+    .meta({ title: 'Topics', examples: ['plant/#'] })
     .describe('Which topics: a topic filter, or a list of them. "$audit" exports the audit log.'),
   payload_type: z
     .enum(PAYLOAD_TYPES)
     .optional()
     .describe('How payloads are read. Any other payload is then a dead letter. By default, each is the first of these that fits.'),
-  where: EXPRESSION.optional().describe('Only messages for which this CEL expression is true: payload.temp > 30.'),
+  where: EXPRESSION.meta({ title: 'Condition' })
+    .optional()
+    .describe('Only messages for which this CEL expression is true: payload.temp > 30.'),
   set: z
     .record(z.string().regex(/^\w{1,64}$/, 'expected a name of letters, digits and "_"'), EXPRESSION)
     .optional()
@@ -94,6 +97,7 @@ const SINK_SCHEMA = z.strictObject({
   start: z
     .enum(['latest', 'earliest'])
     .default('latest')
+    .meta({ title: 'Start from' })
     .describe('Where a new connector begins: with what is published from now on, or with all that is stored.'),
   store_qos0: z.boolean().default(true).describe('Store QoS 0 messages for the connector. Otherwise they are not forwarded.'),
   rate: z.number().positive().max(1_000_000).optional().describe('Maximum messages per second.'),

@@ -32,6 +32,7 @@ export const hostListDefects = (url: string): string[] =>
 export const CA_CERTIFICATE = z
   .string()
   .includes('-----BEGIN CERTIFICATE-----')
+  .meta({ 'x-multiline': true })
   .optional()
   .describe('CA certificate for verifying the server, in PEM: "${file:ca.pem}". Without it, those that Node.js trusts.')
 
@@ -71,12 +72,10 @@ export function answerWithin<T>(clock: Clock, timeoutMs: number, response: Promi
   return withTimeout(clock, timeoutMs, response, () => new Error(`no answer within ${timeoutMs} ms`))
 }
 
+const PEM = z.string().includes('-----BEGIN').meta({ 'x-multiline': true })
+
 /** The settings for mutual TLS. */
 export const CLIENT_CERTIFICATE = {
-  client_cert: z
-    .string()
-    .includes('-----BEGIN')
-    .optional()
-    .describe('Client certificate for the remote broker, in PEM: "${file:client.pem}".'),
-  client_key: z.string().includes('-----BEGIN').optional().describe('Private key of the client certificate, in PEM: "${file:client.key}".'),
+  client_cert: PEM.optional().describe('Client certificate for the remote broker, in PEM: "${file:client.pem}".'),
+  client_key: PEM.optional().describe('Private key of the client certificate, in PEM: "${file:client.key}".'),
 }

@@ -91,6 +91,9 @@ export const TEMPLATE = z.string().transform((text, check): Template => {
   }
 })
 
+/** A template for a payload or a request body. */
+export const PAYLOAD_TEMPLATE = TEMPLATE.meta({ 'x-multiline': true })
+
 /** A placeholder's value in a record, or undefined. Throws a RecordError for a member of a payload that is not JSON. */
 export function valueAt([name, ...keys]: Placeholder, record: SinkRecord): unknown {
   switch (name) {

@@ -1,17 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 // HTTP client for the admin API. URLs are relative to the page, so a proxy can serve the console under any path.
 
-import { parseResponse } from './exact-json.ts'
+import type { OpenApi } from '../docs/open-api.ts'
+import { parseExactly, parseResponse, stringifyExactly } from './exact-json.ts'
 import type { Effect, LoginResponse, Problem, Role } from './types.ts'
 
 /** A failed request: the node returned a problem document (RFC 9457) or did not respond. */
 export class ApiError extends Error {
   /** The HTTP status, or 0 without a response. */
   readonly status: number
+  /** What is wrong with each field of the request, such as 'body.topics.0'. */
+  readonly errors: NonNullable<Problem['errors']>
 
-  constructor(status: number, message: string) {
+  constructor(status: number, message: string, errors: ApiError['errors'] = []) {
     super(message)
     this.status = status
+    this.errors = errors
   }
 }
 
@@ -48,8 +52,17 @@ export async function logOut({ token }: Login): Promise<void> {
 const OF_CLUSTER =
   /^\/(?:alarms|archives|backups?|config|groups|history|locations|log-level|logs|me|nodes?|replica-moves|splits|sso-sessions|tenants|trial)(?:[/?]|$)/
 
+export type Condition = { readonly 'if-match': string } | { readonly 'if-none-match': '*' }
+
 /** A request other than GET. */
-export type Change = readonly [method: 'POST' | 'PUT' | 'PATCH' | 'DELETE', path: string, body?: unknown]
+export type Change = readonly [method: 'POST' | 'PUT' | 'PATCH' | 'DELETE', path: string, body?: unknown, condition?: Condition | undefined]
+
+/** An item with its exact numbers. */
+export interface StoredItem {
+  readonly item: Readonly<Record<string, unknown>>
+  /** Fails a change if the item is no longer as it was read. */
+  readonly condition: Condition
+}
 
 /** 'unknown' if the node could not say in time. */
 export type Effects = readonly Effect[] | 'unknown'
@@ -70,6 +83,7 @@ export class AdminApi {
   readonly #prompts: Prompts
   /** Pending while the user is being asked to log in again. */
   #renewal: Promise<void> | undefined
+  #document: Promise<OpenApi> | undefined
 
   constructor({ token }: Login, tenant: string | undefined, prompts: Prompts) {
     this.tenant = tenant
@@ -82,6 +96,17 @@ export class AdminApi {
     return this.#withLogin((token) => call<T>('GET', this.#inTenant(path), { token, ...(signal && { signal }) }))
   }
 
+  /** The OpenAPI document. It is large, so it is fetched once, by the first page that needs it. */
+  document(): Promise<OpenApi> {
+    this.#document ??= fetch('api/openapi.json')
+      .then((response) => (response.ok ? response.json() : Promise.reject(response)))
+      .catch(() => {
+        this.#document = undefined
+        throw new ApiError(0, 'The node did not send the description of its API.')
+      })
+    return this.#document
+  }
+
   /** Like `get`, but resolves to undefined on 404. */
   async find<T>(path: string): Promise<T | undefined> {
     try {
@@ -90,6 +115,14 @@ export class AdminApi {
       if (failure instanceof ApiError && failure.status === 404) return undefined
       throw failure
     }
+  }
+
+  /** Reads an item of a declared resource in order to change it. */
+  async read(path: string): Promise<StoredItem> {
+    const response = await this.#open(path)
+    const item = parseExactly(await response.text()) as StoredItem['item']
+    // A proxy may have removed the tag. The item must then at least still exist.
+    return { item, condition: { 'if-match': response.headers.get('etag') ?? '*' } }
   }
 
   async remove(path: string): Promise<void> {
@@ -105,11 +138,16 @@ export class AdminApi {
   }
 
   /** A refusal means no effects: either the route is harmless and has no dry run, or it refuses the change too. */
-  async preview(...[method, path, body]: Change): Promise<Effects> {
+  async preview(...[method, path, body, condition]: Change): Promise<Effects> {
     const dryRun = withParameter(this.#inTenant(path), 'dryRun=true')
     try {
       const { effects = [] } = await this.#withLogin((token) =>
-        call<{ readonly effects?: readonly Effect[] }>(method, dryRun, { token, body, signal: AbortSignal.timeout(PREVIEW_MS_MAX) }),
+        call<{ readonly effects?: readonly Effect[] }>(method, dryRun, {
+          token,
+          body,
+          condition,
+          signal: AbortSignal.timeout(PREVIEW_MS_MAX),
+        }),
       )
       return effects
     } catch (failure) {
@@ -118,17 +156,13 @@ export class AdminApi {
   }
 
   /** Sends a request without a preview: it changes no settings, or its effects have been shown. */
-  apply<T>(...[method, path, body]: Change): Promise<T> {
-    return this.#withLogin((token) => call<T>(method, this.#inTenant(path), { token, body }))
+  apply<T>(...[method, path, body, condition]: Change): Promise<T> {
+    return this.#withLogin((token) => call<T>(method, this.#inTenant(path), { token, body, condition }))
   }
 
   /** Reads server-sent events until the node ends the stream or `signal` aborts. */
   async stream<T>(path: string, signal: AbortSignal, onValue: (value: T) => void): Promise<void> {
-    const response = await this.#withLogin(async (token) => {
-      const opened = await request('GET', this.#inTenant(path), { token, signal })
-      if (!opened.ok) throw await errorOf(opened)
-      return opened
-    })
+    const response = await this.#open(path, signal)
     const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader()
     let rest = ''
     try {
@@ -144,11 +178,7 @@ export class AdminApi {
 
   /** Saves the response as a browser download. */
   async download(path: string): Promise<void> {
-    const response = await this.#withLogin(async (token) => {
-      const reply = await request('GET', this.#inTenant(path), { token })
-      if (!reply.ok) throw await errorOf(reply)
-      return reply
-    })
+    const response = await this.#open(path)
     saveFile(/filename="([^"]+)"/.exec(response.headers.get('content-disposition') ?? '')?.[1] ?? 'download', await response.blob())
   }
 
@@ -156,6 +186,14 @@ export class AdminApi {
   openMqtt(): WebSocket {
     const url = new URL('mqtt', location.href.replace(/^http/, 'ws').replace(/#.*$/, ''))
     return new WebSocket(url, ['mqtt', `token.${this.#token}`, ...(this.tenant === undefined ? [] : [`tenant.${this.tenant}`])])
+  }
+
+  #open(path: string, signal?: AbortSignal): Promise<Response> {
+    return this.#withLogin(async (token) => {
+      const response = await request('GET', this.#inTenant(path), { token, ...(signal && { signal }) })
+      if (!response.ok) throw await errorOf(response)
+      return response
+    })
   }
 
   #inTenant(path: string): string {
@@ -200,6 +238,7 @@ export const segmentOf = (name: string): string => encodeURIComponent(/^~*\.\.?$
 interface RequestOptions {
   readonly token?: string
   readonly body?: unknown
+  readonly condition?: Condition | undefined
   readonly signal?: AbortSignal
 }
 
@@ -213,13 +252,13 @@ export async function call<T>(method: string, path: string, options: RequestOpti
     .catch(() => undefined)) as T
 }
 
-async function request(method: string, path: string, { token, body, signal }: RequestOptions): Promise<Response> {
-  const headers = { ...(token !== undefined && { authorization: `Bearer ${token}` }), 'content-type': 'application/json' }
+async function request(method: string, path: string, { token, body, condition, signal }: RequestOptions): Promise<Response> {
+  const headers = { ...(token !== undefined && { authorization: `Bearer ${token}` }), 'content-type': 'application/json', ...condition }
   try {
     return await fetch(`api/v1${path}`, {
       method,
       headers,
-      ...(body !== undefined && { body: JSON.stringify(body) }),
+      ...(body !== undefined && { body: stringifyExactly(body) }),
       ...(signal !== undefined && { signal }),
     })
   } catch {
@@ -231,7 +270,7 @@ async function errorOf(response: Response): Promise<ApiError> {
   const reply: unknown = await response.json().catch(() => undefined)
   const { detail, errors = [] } = (reply ?? {}) as Partial<Problem>
   const fields = errors.map(({ field, message }) => `${field.replace(/^(body|query|path)\./, '')}: ${message}`).join('; ')
-  return new ApiError(response.status, sentence(fields || detail || `the node responded with status ${response.status}`))
+  return new ApiError(response.status, sentence(fields || detail || `the node responded with status ${response.status}`), errors)
 }
 
 /** Builds a query string, omitting undefined and empty values. */

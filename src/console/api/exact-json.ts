@@ -33,6 +33,34 @@ export function isJson(text: string): boolean {
   }
 }
 
+/** A JSON number that a double would change, such as 9007199254740993 or 21.0. */
+class ExactNumber {
+  readonly text: string
+
+  constructor(text: string) {
+    this.text = text
+  }
+}
+
+export const isTable = (value: unknown): value is Readonly<Record<string, unknown>> =>
+  typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof ExactNumber)
+
+/** Parses valid JSON so that `stringifyExactly` gives the same numbers back. */
+export function parseExactly(json: string): unknown {
+  const numbers: string[] = []
+  const indexed = json.replace(TOKEN, (token) => (/^[-\d]/.test(token) ? String(numbers.push(token) - 1) : token))
+  const numberOf = (text = ''): unknown => (String(Number(text)) === text ? Number(text) : new ExactNumber(text))
+  return JSON.parse(indexed, (_, value) => (typeof value === 'number' ? numberOf(numbers[value]) : value))
+}
+
+export function stringifyExactly(value: unknown): string {
+  if (value instanceof ExactNumber) return value.text
+  if (Array.isArray(value)) return `[${value.map(stringifyExactly)}]`
+  if (!isTable(value)) return JSON.stringify(value ?? null)
+  const members = Object.entries(value).filter(([, member]) => member !== undefined)
+  return `{${members.map(([name, member]) => `${JSON.stringify(name)}:${stringifyExactly(member)}`)}}`
+}
+
 /** Parses a response of the API. Payloads in the encoding "json", AMQP properties and connector previews are returned as JSON text. */
 export function parseResponse(path: string, json: string): unknown {
   if (path === '/connector-preview') return JSON.parse(quoteMembers(json, 'result'))

@@ -141,7 +141,8 @@ export type MirrorPartition = AdminApiSchemas['MirrorPartition']
 export type MirrorGroup = AdminApiSchemas['MirrorGroup']
 export type DeadLetter = AdminApiSchemas['DeadLetter']
 export type Link = AdminApiSchemas['Link']
-/** The API declares `settings` as arbitrary JSON; it holds a JSON Schema. */
-export type ConnectorType = Omit<AdminApiSchemas['ConnectorType'], 'settings'> & { readonly settings: Schema }
+/** The API declares the settings as arbitrary JSON; they hold JSON Schemas. */
+export type ConnectorType = Omit<AdminApiSchemas['ConnectorType'], 'settings' | 'commonSettings'> &
+  Readonly<Record<'settings' | 'commonSettings', Schema>>
 /** `parseResponse` leaves `result` as JSON text. */
 export type Preview = Omit<AdminApiResponses['POST /connector-preview'], 'result'> & { readonly result?: string }

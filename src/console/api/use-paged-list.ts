@@ -12,18 +12,30 @@ const POLL_INTERVAL_MS = 5000
 export type ListFilter = Readonly<Record<string, string | boolean | undefined>>
 
 /** `params` is the console URL's query, which holds one `after` cursor for each page visited. */
-export function usePagedList<T>(api: AdminApi, path: string, filter: ListFilter, params: URLSearchParams): Polled<PageResponse<T>> {
+export function usePagedList<T>(
+  api: AdminApi,
+  path: string,
+  filter: ListFilter,
+  params: URLSearchParams,
+  size = PAGE_SIZE,
+): Polled<PageResponse<T>> {
   const after = params.getAll('after').at(-1)
-  return usePolled(`${path}${queryOf({ ...filter, after })}`, POLL_INTERVAL_MS, () => loadPage<T>(api, path, filter, after))
+  return usePolled(`${path}${queryOf({ ...filter, after })}`, POLL_INTERVAL_MS, () => loadPage<T>(api, path, filter, after, size))
 }
 
-async function loadPage<T>(api: AdminApi, path: string, filter: ListFilter, after: string | undefined): Promise<PageResponse<T>> {
+async function loadPage<T>(
+  api: AdminApi,
+  path: string,
+  filter: ListFilter,
+  after: string | undefined,
+  size: number,
+): Promise<PageResponse<T>> {
   const data: T[] = []
   let next = after
   for (let requests = 1; ; requests++) {
-    const page = await api.get<PageResponse<T>>(`${path}${queryOf({ ...filter, limit: PAGE_SIZE - data.length, after: next })}`)
+    const page = await api.get<PageResponse<T>>(`${path}${queryOf({ ...filter, limit: size - data.length, after: next })}`)
     data.push(...page.data)
     next = page.meta.next
-    if (next === undefined || data.length >= PAGE_SIZE || requests === REQUESTS_MAX) return { data, meta: page.meta }
+    if (next === undefined || data.length >= size || requests === REQUESTS_MAX) return { data, meta: page.meta }
   }
 }

@@ -12,7 +12,8 @@ interface ConfirmedButtonProps {
   readonly explanation: string
   readonly api: AdminApi
   readonly actions: ActionRunner
-  readonly change: Change
+  /** A function is called whenever the dialog opens. */
+  readonly change: Change | (() => Promise<Change>)
   /** The success message. */
   readonly notice: string
   readonly onConfirmed?: () => void
@@ -24,10 +25,13 @@ export function ConfirmedButton(props: ConfirmedButtonProps) {
   const { text, question, explanation, api, actions, change, notice, onConfirmed, choices: [dismiss, confirm] = ['Cancel', text] } = props
   const dialog = useRef<HTMLDialogElement>(null)
   const [effects, setEffects] = useState<Effects>()
+  /** The change whose effects are shown. */
+  const prepared = useRef<Promise<Change>>(undefined)
   const open = (): void => {
     setEffects(undefined)
     dialog.current?.showModal()
-    void api.preview(...change).then(setEffects)
+    prepared.current = typeof change === 'function' ? change() : Promise.resolve(change)
+    prepared.current.then((one) => api.preview(...one)).then(setEffects, () => setEffects('unknown'))
   }
   const close = (): void => dialog.current?.close()
   return (
@@ -50,7 +54,7 @@ export function ConfirmedButton(props: ConfirmedButtonProps) {
             onClick={() => {
               close()
               onConfirmed?.()
-              void actions.run(() => api.apply(...change), notice)
+              void actions.run(async () => prepared.current?.then((one) => api.apply(...one)), notice)
             }}
           >
             {confirm}

@@ -5,20 +5,26 @@ import { useRef, useState } from 'preact/hooks'
 import { TimeInput } from './time-input.tsx'
 
 interface DialogFormProps {
-  /** Label of the opening button, and the dialog's heading. */
+  /** Label of the opening button. */
   readonly text: string
+  /** By default `text`. */
+  readonly heading?: string
   /** Label of the submit button. */
   readonly submitLabel: string
   readonly isPrimary?: boolean
   /** Widens the dialog for multi-line input. */
   readonly isLarge?: boolean
+  /** The form cannot be submitted yet. */
+  readonly isDisabled?: boolean
+  readonly onOpen?: () => void
   readonly onSend: (fields: FormData) => Promise<unknown>
   readonly onClose?: () => void
   readonly children: ComponentChildren
 }
 
 /** If `onSend` rejects, the dialog stays open and shows the error. */
-export function DialogForm({ text, submitLabel, isPrimary = false, isLarge = false, onSend, onClose, children }: DialogFormProps) {
+export function DialogForm(props: DialogFormProps) {
+  const { text, heading = text, submitLabel, isPrimary, isLarge, isDisabled, onOpen, onSend, onClose, children } = props
   const dialog = useRef<HTMLDialogElement>(null)
   const [isOpen, setOpen] = useState(false)
   const [error, setError] = useState('')
@@ -26,6 +32,7 @@ export function DialogForm({ text, submitLabel, isPrimary = false, isLarge = fal
 
   const open = (): void => {
     setError('')
+    onOpen?.()
     setOpen(true)
     dialog.current?.showModal()
   }
@@ -54,19 +61,21 @@ export function DialogForm({ text, submitLabel, isPrimary = false, isLarge = fal
       <dialog ref={dialog} class={isLarge ? 'large' : undefined} aria-label={text} onClose={closed}>
         {isOpen && (
           <form class="fields" onSubmit={(event) => void submit(event)}>
-            <h2>{text}</h2>
+            <h2>{heading}</h2>
             {children}
-            <p class="problem" role="alert">
-              {error}
-            </p>
-            <div class="choices">
-              <button type="button" onClick={() => dialog.current?.close()}>
-                Cancel
-              </button>
-              <button type="submit" class="main" disabled={isBusy}>
-                {submitLabel}
-              </button>
-            </div>
+            <footer>
+              <p class="problem" role="alert">
+                {error}
+              </p>
+              <div class="choices">
+                <button type="button" onClick={() => dialog.current?.close()}>
+                  Cancel
+                </button>
+                <button type="submit" class="main" disabled={isBusy || isDisabled}>
+                  {submitLabel}
+                </button>
+              </div>
+            </footer>
           </form>
         )}
       </dialog>
@@ -172,12 +181,3 @@ export const CheckField = ({ name, label }: { readonly name: string; readonly la
 
 /** Returns a field's trimmed value, or undefined if it is blank. */
 export const textIn = (fields: FormData, name: string): string | undefined => String(fields.get(name) ?? '').trim() || undefined
-
-/** Splits a comma-separated field; undefined if it has no items. */
-export function listIn(fields: FormData, name: string): readonly string[] | undefined {
-  const words = String(fields.get(name) ?? '')
-    .split(',')
-    .map((word) => word.trim())
-    .filter((word) => word !== '')
-  return words.length === 0 ? undefined : words
-}

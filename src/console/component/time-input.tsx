@@ -3,18 +3,23 @@
 import { useState } from 'preact/hooks'
 
 interface TimeInputProps {
-  readonly name: string
+  readonly name?: string
   readonly label: string
   /** Anything but an absolute time leaves the picker empty. */
   readonly value?: string | undefined
   readonly isRequired?: boolean
   readonly describedBy?: string | undefined
+  readonly onTime?: (time: string) => void
 }
 
 const absoluteTime = (text = ''): string => (/^\d{4}-\d\d-\d\d/.test(text) ? (new Date(text).toJSON() ?? '') : '')
 
-export function TimeInput({ name, label, value, isRequired = false, describedBy }: TimeInputProps) {
+export function TimeInput({ name, label, value, isRequired = false, describedBy, onTime }: TimeInputProps) {
   const [time, setTime] = useState(absoluteTime(value))
+  const change = (typed: string): void => {
+    setTime(typed)
+    onTime?.(typed)
+  }
   return (
     <span class="line">
       <input
@@ -24,7 +29,7 @@ export function TimeInput({ name, label, value, isRequired = false, describedBy 
         required={isRequired}
         aria-label={label}
         aria-describedby={describedBy}
-        onInput={({ currentTarget }) => setTime(absoluteTime(`${currentTarget.value}Z`))}
+        onInput={({ currentTarget }) => change(absoluteTime(`${currentTarget.value}Z`))}
       />
       <span class="muted">UTC</span>
       <input type="hidden" name={name} value={time} />

@@ -1,24 +1,36 @@
 // SPDX-License-Identifier: Apache-2.0
-// The subset of OpenAPI 3.1 that the reference page reads.
+// The subset of OpenAPI 3.1 that the reference page and the forms read.
 
 export interface Schema {
   readonly $ref?: string
   readonly type?: string | readonly string[]
   readonly format?: string
+  readonly title?: string
+  /** Stands for `title`, which the generator of the OpenAPI document drops. */
+  readonly 'x-title'?: string
   readonly description?: string
   readonly default?: unknown
   readonly examples?: readonly unknown[]
   readonly enum?: readonly unknown[]
+  readonly const?: unknown
+  readonly pattern?: string
   readonly minimum?: number
   readonly maximum?: number
   readonly minLength?: number
   readonly maxLength?: number
+  readonly minItems?: number
   readonly properties?: Readonly<Record<string, Schema>>
+  readonly additionalProperties?: Schema | boolean
   readonly required?: readonly string[]
   readonly items?: Schema
   readonly anyOf?: readonly Schema[]
   readonly oneOf?: readonly Schema[]
   readonly allOf?: readonly Schema[]
+  readonly writeOnly?: boolean
+  /** The string often has several lines. */
+  readonly 'x-multiline'?: boolean
+  /** The known members of a table whose values the node validates as it does those of a configuration file. */
+  readonly 'x-keys'?: Schema
 }
 
 export interface Parameter {
@@ -39,6 +51,20 @@ export interface Operation {
   readonly responses: Readonly<Record<string, { readonly description: string; readonly content?: Content }>>
   /** The equivalent `robustmq ctl` command. */
   readonly 'x-command-line'?: string
+  readonly 'x-role'?: string
+  /** A change has a dry run unless this is 'none'. */
+  readonly 'x-risk'?: string
+  /** The declared resource that the operation reads or changes. */
+  readonly 'x-resource'?: {
+    readonly name: string
+    readonly noun: string
+    readonly operation: 'list' | 'show' | 'create' | 'put' | 'update' | 'delete'
+    /** The fields that identify an item. It begins with those of `scope`. */
+    readonly key: readonly string[]
+    readonly scope: readonly string[]
+    readonly settings: readonly string[]
+    readonly secrets: readonly string[]
+  }
 }
 
 export interface OpenApi {

@@ -32,6 +32,7 @@ import { TransformsPage } from './connector/transforms.tsx'
 import { KafkaAclsPage } from './kafka/kafka-acls.tsx'
 import { KafkaGroupPage } from './kafka/kafka-group.tsx'
 import { KafkaGroupsPage } from './kafka/kafka-groups.tsx'
+import { KafkaGroupSettingsPage, KafkaQuotasPage } from './kafka/kafka-settings.tsx'
 import { KafkaTopicPage } from './kafka/kafka-topic.tsx'
 import { KafkaTopicsPage } from './kafka/kafka-topics.tsx'
 import { KafkaTransactionsPage } from './kafka/kafka-transactions.tsx'
@@ -78,8 +79,10 @@ const PAGES: ReadonlyMap<string, readonly [title: string, Page: FunctionComponen
   ['kafka-topics', ['Kafka topics', KafkaTopicsPage]],
   ['kafka-views', ['Kafka views', KafkaViewsPage]],
   ['kafka-groups', ['Consumer groups', KafkaGroupsPage]],
+  ['kafka-group-settings', ['Group settings', KafkaGroupSettingsPage]],
   ['kafka-transactions', ['Transactions', KafkaTransactionsPage]],
   ['kafka-acls', ['Kafka ACLs', KafkaAclsPage]],
+  ['kafka-quotas', ['Kafka quotas', KafkaQuotasPage]],
   ['rocketmq-topics', ['RocketMQ topics', RocketmqTopicsPage]],
   ['rocketmq-groups', ['RocketMQ groups', RocketmqGroupsPage]],
   ['queues', ['Queues', QueuesPage]],

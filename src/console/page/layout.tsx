@@ -43,8 +43,10 @@ const NAVIGATION: readonly (readonly [heading: string, sections: readonly (reado
       ['kafka-topics', 'Kafka topics'],
       ['kafka-views', 'Kafka views'],
       ['kafka-groups', 'Consumer groups'],
+      ['kafka-group-settings', 'Group settings'],
       ['kafka-transactions', 'Transactions'],
       ['kafka-acls', 'Kafka ACLs'],
+      ['kafka-quotas', 'Kafka quotas'],
     ],
   ],
   [

@@ -29,8 +29,12 @@ export const ACL_RULES = resource({
     users: z.array(NAME).min(1).optional().describe('Only for these users.'),
     groups: z.array(NAME).min(1).optional().describe("Only for these groups in the groups_claim of the client's token."),
     clientIds: z.array(NAME).min(1).optional().describe('Only for these clients.'),
-    ip: z.array(z.string()).min(1).optional().describe('Only from these addresses, or networks in CIDR notation.'),
-    qos: z.array(z.number().int().min(0).max(2)).min(1).optional().describe('Only with these QoS levels.'),
+    ip: z
+      .array(z.string())
+      .min(1)
+      .optional()
+      .meta({ 'x-title': 'Addresses', description: 'Only from these addresses, or networks in CIDR notation.' }),
+    qos: z.array(z.number().int().min(0).max(2)).min(1).optional().meta({ 'x-title': 'QoS', description: 'Only with these QoS levels.' }),
     retain: z.boolean().optional().describe('Only for retained messages.'),
   },
   state: {

@@ -17,7 +17,7 @@ export const NAME = SHORT_STRING.min(1).refine((name) => !/[\r\n]/.test(name), '
 export const TABLE = z.record(SHORT_STRING, JSON_VALUE)
 export const DESTINATION_TYPE = z.enum(['queue', 'exchange'])
 
-export const VHOST_SCOPE = { vhost: z.string().default('/').describe('Virtual host.') }
+export const VHOST_SCOPE = { vhost: z.string().default('/').meta({ 'x-title': 'Virtual host', description: 'Virtual host.' }) }
 export const VHOST_FILTERS = { vhost: z.string().optional().describe('Only this virtual host.') }
 export const NAME_FILTERS = { ...VHOST_FILTERS, contains: z.string().default('').describe('Only names that contain this text.') }
 

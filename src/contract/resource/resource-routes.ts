@@ -85,7 +85,9 @@ async function planAttempt(bound: BoundResource, { operation, fields, caller, is
   const key = pick(fields, keyFieldsOf(resource))
   const current = await binding.find(key, caller)
   const before = current === undefined ? undefined : binding.itemOf(current)
-  requireCondition(resource, key, before, condition)
+  // No list shows an expired item, so it must not stand in the way of a new one.
+  const hasExpired = before !== undefined && binding.hasExpired?.(before) === true
+  requireCondition(resource, key, before, hasExpired ? { ...condition, ifNoneMatch: undefined } : condition)
   if (before === undefined && (operation === 'delete' || (operation === 'update' && !isUpsert))) throw notFound(resource, key)
   if (before !== undefined && operation === 'create' && !isUpsert) throw exists(ERROR_CODES.conflict, resource, key)
   const given = pick(fields, itemFieldsOf(resource))
@@ -112,7 +114,12 @@ export function mergeUpdate({ settings }: Resource, update: Fields, current: Fie
   return { ...base, ...Object.fromEntries(merged) }
 }
 
-function requireCondition(resource: Resource, key: Fields, item: Fields | undefined, { ifMatch, ifNoneMatch }: Condition = {}): void {
+export function requireCondition(
+  resource: Resource,
+  key: Fields,
+  item: Fields | undefined,
+  { ifMatch, ifNoneMatch }: Condition = {},
+): void {
   // A proxy that compresses replies marks their tags as weak.
   const matches = (header: string): boolean =>
     item !== undefined && header.split(',').some((tag) => ['*', etagOf(resource, item)].includes(tag.trim().replace(/^W\//, '')))

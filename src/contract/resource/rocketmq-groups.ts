@@ -14,9 +14,14 @@ const COUNT = z.number().int()
 const DURATION = z.string().max(64)
 
 const SETTINGS = z.strictObject({
-  attemptsMax: COUNT.min(1).max(1000).describe('Deliveries of a message before it becomes a dead letter.'),
-  retryDelay: DURATION.describe("The delay after a push consumer's first failure. It doubles with each attempt."),
-  retryDelayMax: DURATION.describe('The longest retry delay.'),
+  attemptsMax: COUNT.min(1)
+    .max(1000)
+    .meta({ 'x-title': 'Maximum attempts' })
+    .describe('Deliveries of a message before it becomes a dead letter.'),
+  retryDelay: DURATION.meta({ 'x-title': 'First retry delay' }).describe(
+    "The delay after a push consumer's first failure. It doubles with each attempt.",
+  ),
+  retryDelayMax: DURATION.meta({ 'x-title': 'Longest retry delay' }).describe('The longest retry delay.'),
   consumeTimeout: DURATION.describe('How long a connected push consumer may hold a message.'),
 })
 

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Declares tenants. Requests change their state through the suspend routes, and a resource file never deletes one.
 import * as z from 'zod'
+import { SCHEMA } from '#base/config/schema'
 import { ERROR_CODES } from '#base/error-code'
 import { TENANT_NAME, TENANT_NAME_EXPECTED } from '#base/tenant-name'
 import { JSON_VALUE, TIME } from '../http/route.ts'
+import { tableKeys } from './fields.ts'
 import { resource } from './resource.ts'
 
 export const TENANTS = resource({
@@ -27,6 +29,7 @@ export const TENANTS = resource({
       .record(z.string(), JSON_VALUE)
       .default({})
       .meta({
+        ...tableKeys(SCHEMA.entries.tenant.columns, 'name'),
         description: 'Keys of a [[tenant]] table. Replies give sizes in bytes.',
         examples: [{ connections: 5000, byte_rate: '10MiB' }],
       }),

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Declares the topic settings that are stored in the cluster.
 import * as z from 'zod'
+import { SCHEMA } from '#base/config/schema'
 import { JSON_VALUE } from '../http/route.ts'
-import { LABEL } from './fields.ts'
+import { LABEL, tableKeys } from './fields.ts'
 import { resource } from './resource.ts'
 
 const ORDER = z.number().int()
-const TABLE = z.record(z.string(), JSON_VALUE)
+const TABLE = z.record(z.string(), JSON_VALUE).meta(tableKeys(SCHEMA.entries.topic.columns, 'tenant'))
 const CHANGE = {
   audit: 'repair',
   query: ['force'],

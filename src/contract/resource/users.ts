@@ -4,7 +4,7 @@ import * as z from 'zod'
 import { SOURCE } from './fields.ts'
 import { resource } from './resource.ts'
 
-export const USER_NAME = z.string().min(1).max(1024).describe('Name of the user.')
+export const USER_NAME = z.string().min(1).max(1024).meta({ 'x-title': 'User name', description: 'Name of the user.' })
 
 /** RabbitMQ's tools write the tags of a user as one string. */
 export const splitTags = (text: string): string[] => text.split(/[\s,]+/).filter((tag) => tag !== '')
@@ -38,12 +38,15 @@ export const USERS = resource({
     source: SOURCE,
   },
   options: {
-    password: z.string().min(1).max(1024).optional().describe('The password. Only its hash is stored.'),
+    password: z.string().min(1).max(1024).optional().meta({ description: 'The password. Only its hash is stored.', writeOnly: true }),
     signingKey: z
       .boolean()
       .optional()
       .describe("Store a key that verifies RocketMQ's signatures. Needs the password. Default: true if the cluster serves RocketMQ."),
-    allowAnonymous: z.boolean().optional().describe('Required with the first user: whether anonymous clients may still connect.'),
+    allowAnonymous: z.boolean().optional().meta({
+      'x-title': 'Allow anonymous clients',
+      description: 'Required with the first user: whether anonymous clients may still connect.',
+    }),
   },
   filters: { username: z.string().optional().describe('Only users whose name contains this text.') },
   role: 'admin',

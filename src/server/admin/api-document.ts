@@ -136,6 +136,7 @@ function pathOf(route: ApiRoute, basePath: string): RouteConfig {
     summary,
     description: role === 'anyone' ? 'Needs no login.' : `Role: ${role}.`,
     ...(role !== 'anyone' && { security: [{ token: [] }, { apiKey: [] }] }),
+    'x-role': role,
     ...(method !== 'get' && { 'x-risk': risk }),
     'x-audit': auditKindOf(route),
     ...(origin && { 'x-resource': resourceOf(origin) }),
@@ -159,6 +160,7 @@ const resourceOf = ({ resource, operation }: NonNullable<ReturnType<typeof origi
   noun: resource.noun,
   operation,
   key: keyFieldsOf(resource),
+  scope: Object.keys(resource.scope ?? {}),
   settings: Object.keys(resource.settings),
   secrets: resource.secrets ?? [],
 })

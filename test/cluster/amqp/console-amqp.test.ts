@@ -30,7 +30,7 @@ test('a queue is created, bound, watched, peeked at, purged and deleted in the b
   await page.getByLabel('Virtual host').selectOption('shop')
   await submit('Create a queue', 'Create', { Name: QUEUE, Arguments: 'x-max-length=100000' })
   await follow('Bindings')
-  await submit('Add a binding', 'Bind', { Exchange: 'events', 'Routing key': 'new' })
+  await submit('Add a binding', 'Bind', { Source: 'events', 'Routing key': 'new' })
   await page.getByRole('rowheader', { name: 'events' }).waitFor()
 
   const channel = await openChannel(await connectAmqp({ url: `${node.url}/shop` }))
@@ -96,7 +96,7 @@ test('a virtual host and a policy are created, edited and deleted in the browser
     await dialog.getByRole('button', { name: button }).click()
   }
 
-  await submit('Create a virtual host', 'Create', { Name: QUEUE, Description: 'The <i>shop</i>', Tags: 'eu, test' })
+  await submit('Create a virtual host', 'Create', { Name: QUEUE, Description: 'The <i>shop</i>', Tags: 'eu\ntest' })
   await page.getByRole('row', { name: `${QUEUE} 0 classic eu, test The <i>shop</i>` }).waitFor()
   await screenshot(page, 'amqp-vhosts')
   const channel = await openChannel(await connectAmqp({ url: `${node.url}/${encodeURIComponent(QUEUE)}` }))
@@ -114,10 +114,10 @@ test('a virtual host and a policy are created, edited and deleted in the browser
   await dialog.getByLabel('Definition').fill('max-length=2\ndead-letter-exchange=dead')
   await dialog.getByRole('button', { name: 'Save' }).click()
   await acceptEffects(page, 'max-length of 2 are dead-lettered')
-  await page.getByText('max-length=2, dead-letter-exchange="dead"').waitFor()
+  await page.getByText('dead-letter-exchange="dead", max-length=2').waitFor()
   assert.equal((await channel.checkQueue('orders.new')).messageCount, 2)
   await submit('Edit', 'Save', { Priority: '-7' })
-  await page.getByRole('row', { name: /-7 max-length=2, dead-letter-exchange="dead"/ }).waitFor()
+  await page.getByRole('row', { name: /-7 dead-letter-exchange="dead", max-length=2/ }).waitFor()
   await screenshot(page, 'amqp-policies')
   await openSection(page, 'Queues')
   await follow('orders.new')

@@ -173,14 +173,14 @@ test('the console sets and shows permissions and tags', async (context) => {
   const page = await openPage(context, browser, `http://127.0.0.1:${api.port}/#/access?text=temp`)
   await logIn(page, PASSWORD)
   const submit = async (opener: string, button: string, fields: Readonly<Record<string, string>> = {}): Promise<void> => {
-    await page.getByRole('button', { name: opener }).click()
+    await page.getByRole('button', { name: opener }).last().click()
     for (const [label, text] of Object.entries(fields)) await page.getByRole('dialog').getByLabel(label, { exact: true }).fill(text)
     await page.getByRole('dialog').getByRole('button', { name: button }).click()
   }
-  await submit('Set tags', 'Save', { 'Tags of temp': 'management, policymaker' })
+  await submit('Edit', 'Save', { Tags: 'management\npolicymaker' })
   await acceptEffects(page, 'policymaker')
   await page.getByRole('cell', { name: 'management, policymaker', exact: true }).waitFor()
-  await submit('Set permissions', 'Save', { Read: '^<b>' })
+  await submit('Set permissions', 'Save', { Configure: '.*', Write: '.*', Read: '^<b>' })
   await acceptEffects(page, "read '^<b>'")
   await page.getByRole('cell', { name: '^<b>', exact: true }).waitFor()
   await submit('Edit', 'Save', { Write: '' })

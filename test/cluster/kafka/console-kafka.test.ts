@@ -27,7 +27,7 @@ test('a topic is created and browsed, and the offsets of its group are reset, in
   await dialog.getByRole('alert').getByText('Invalid value 1d').waitFor()
   await dialog.getByLabel('Settings').fill('retention.ms=7200000')
   await dialog.getByRole('button', { name: 'Create' }).click()
-  await page.getByRole('link', { name: 'Settings' }).click()
+  await page.getByRole('link', { name: 'Settings', exact: true }).click()
   await page.getByRole('cell', { name: '7200000' }).waitFor()
 
   const kafka = new Kafka({ brokers: [node.bootstrap], logLevel: logLevel.NOTHING })

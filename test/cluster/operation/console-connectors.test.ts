@@ -31,9 +31,9 @@ test('an address is enough to get rows into PostgreSQL, and a wrong one is repor
   const row = page.getByRole('row', { name: 'postgresql' })
   await row.getByText('blocked').waitFor()
   await row.getByText('password authentication failed for user "robustmq"').waitFor()
-  await row.getByRole('button', { name: 'Change' }).click()
+  await row.getByRole('button', { name: 'Edit' }).click()
   await dialog.getByLabel('url').fill(urlWith(PASSWORD))
-  await dialog.getByRole('button', { name: 'Change', exact: true }).click()
+  await dialog.getByRole('button', { name: 'Save', exact: true }).click()
   await row.getByText('running').waitFor()
 
   const publisher = await connectAsync(`mqtt://127.0.0.1:${server.port}`)

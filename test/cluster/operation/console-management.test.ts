@@ -85,7 +85,7 @@ const ADDITIONS: readonly Addition[] = [
   {
     at: 'topics?show=settings',
     opener: 'Add settings',
-    fields: { 'Topic filter': 'other/#' },
+    fields: { filter: 'other/#' },
     ...put('/topic-settings', { settings: { filter: 'taken/#', max_qos: 1 } }),
   },
   {
@@ -260,11 +260,11 @@ const STEPS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
     await button(page, 'Add ACLs').click()
     const dialog = page.getByRole('dialog', { name: 'Add ACLs' })
     await dialog.getByLabel('Principal').fill(MARKUP)
-    await dialog.getByLabel('Resource name').fill('ord')
+    await dialog.getByLabel('Name', { exact: true }).fill('ord')
     await dialog.getByLabel('Pattern').selectOption('prefixed')
     await button(dialog, 'Add').click()
-    await dialog.getByText('Select at least one operation').waitFor()
-    for (const operation of ['Read', 'Write']) await dialog.getByLabel(operation, { exact: true }).check()
+    await dialog.getByRole('alert').getByText('Choose at least one').waitFor()
+    for (const operation of ['read', 'write']) await dialog.getByLabel(operation, { exact: true }).check()
     await checkLayout(page, 'acl-form')
     await button(dialog, 'Add').click()
     await page.getByRole('list', { name: 'Effects' }).waitFor()
@@ -287,6 +287,8 @@ const STEPS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
   },
   'a form that adds an item refuses a name that exists, and changes nothing': async ({ page, api }) => {
     const name = 'taken'
+    // The form of the first user would ask about anonymous clients too.
+    await api.ask('POST', '/users', { username: 'first', password: PASSWORD, allowAnonymous: true })
     for (const { at, opener, fields = {}, stored, creation } of ADDITIONS) {
       await visit(page, at)
       await button(page, opener).click()
@@ -299,7 +301,7 @@ const STEPS: Readonly<Record<string, (fixture: Fixture) => Promise<void>>> = {
       await dialog.locator('[type=submit]').click()
       await dialog
         .getByRole('alert')
-        .getByText(/'taken' (exists )?already/)
+        .getByText(/'taken'( in vhost '\/')? (exists )?already/)
         .waitFor()
       await button(dialog, 'Cancel').click()
       assert.deepEqual(await api.ask('GET', stored), before, opener)

@@ -32,7 +32,7 @@ test('a schema is created, tested, bound to topics, evolved and deleted in the b
   await dialog.getByLabel('Name').fill('reading')
   await dialog.getByLabel('Schema').fill('{"type": "objekt"}')
   await dialog.getByRole('button', { name: 'Add', exact: true }).click()
-  await dialog.getByRole('alert').getByText('Schema: ').waitFor()
+  await dialog.getByLabel('Schema').and(page.locator('[aria-invalid=true]')).waitFor()
   await dialog.getByLabel('Schema').fill(schemaWith('integer'))
   await dialog.getByRole('button', { name: 'Add', exact: true }).click()
 
@@ -58,6 +58,7 @@ test('a schema is created, tested, bound to topics, evolved and deleted in the b
   await publish('plant/7', '{"temp": 21}')
   assert.deepEqual(await api.ask('GET', '/topic-settings'), {
     data: [{ name: 'plant', order: 0, settings: { filter: 'plant/#', max_age: '1h', schema: 'reading', on_invalid: 'reject' } }],
+    meta: { total: 1 },
   })
 
   await page.getByRole('button', { name: 'Add a version' }).click()
@@ -80,6 +81,7 @@ test('a schema is created, tested, bound to topics, evolved and deleted in the b
   await publish('plant/7', 'anything')
   assert.deepEqual(await api.ask('GET', '/topic-settings'), {
     data: [{ name: 'plant', order: 0, settings: { filter: 'plant/#', max_age: '1h' } }],
+    meta: { total: 1 },
   })
 })
 

@@ -113,7 +113,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     }
     await visit(page, 'configuration?text=engine.retention.max_age')
     await button(page.getByRole('row', { name: /^engine.retention.max_age/ }), 'Change').click()
-    await page.getByRole('dialog').getByLabel('Value').fill('1s')
+    await page.getByRole('dialog').getByRole('textbox').fill('1s')
     await page.keyboard.press('Enter')
     await shows(page, 'retention', effects.getByText(/retention falls from 7d to 1s.*older messages are deleted now, permanently/))
     await dismiss()

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { it } from 'node:test'
 import { PASSWORD } from '../connector-api.ts'
-import { acceptEffects, launchChromium, logIn, openPage, openSection, screenshot } from '../console-browser.ts'
+import { acceptEffects, fillIn, launchChromium, logIn, openPage, openSection, screenshot } from '../console-browser.ts'
 import { freePort, temporaryDirectory } from '../server-process.ts'
 import { TenantFixture } from './tenant-fixture.ts'
 
@@ -20,9 +20,9 @@ it("a tenant is created, selected, suspended and deleted, and its operator's pag
   await logIn(admin, PASSWORD)
   await press('Create tenant')
   await admin.getByLabel('Name', { exact: true }).fill('acme')
-  await admin
-    .getByRole('textbox', { name: 'Settings' })
-    .fill('connections=5000\nstored_bytes=50GiB\narchives=cold, lake\narchived_bytes=1GiB\nconnector_hosts=db.acme.example, 10.1.0.0/16')
+  await admin.getByText('More settings').click()
+  const quotas = { connections: '5000', stored_bytes: '50GiB', archived_bytes: '1GiB' }
+  await fillIn(admin.getByRole('dialog'), { ...quotas, archives: 'cold\nlake', connector_hosts: 'db.acme.example\n10.1.0.0/16' })
   await press('Create')
   await acceptEffects(admin, 'may reach db.acme.example')
   await admin.getByRole('link', { name: 'acme' }).click()

@@ -31,7 +31,7 @@ test('a transform is written against stored messages, and a message is followed 
   await page.getByLabel('Condition').fill('payload.temp >')
   await preview.getByText(/where: /i).waitFor()
   await page.getByLabel('Condition').fill('payload.temp > 30')
-  await page.getByLabel('Fields').fill('twice = payload.temp * 2\nnote = "<b>hot</b>"')
+  await page.getByLabel('Fields', { exact: true }).fill('twice = payload.temp * 2\nnote = "<b>hot</b>"')
   await page.getByLabel('Output topic').fill('site7/cmd/${topic.1}')
   await page.getByLabel('Output payload').fill('${fields}')
   const output = '{"twice":70,"note":"<b>hot</b>"}'

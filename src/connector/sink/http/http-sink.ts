@@ -8,7 +8,7 @@ import { utf8Text } from '../scalar.ts'
 import { CA_CERTIFICATE, SERVER_NAME } from '../server.ts'
 import { DURATION, HTTP_URL } from '../setting.ts'
 import { type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
-import { fillTemplate, type Placeholder, placeholderName, TEMPLATE, textOf } from '../template.ts'
+import { fillTemplate, PAYLOAD_TEMPLATE, type Placeholder, placeholderName, TEMPLATE, textOf } from '../template.ts'
 import { headerDefects, reasonOf, type SendRequest, urlDefects, type WebRequest, webSink } from '../web-sink.ts'
 import { escapeFormulas } from './csv-formulas.ts'
 import { bodyDefects, CSV_TYPE, JSON_TYPE, requestBody } from './request-body.ts'
@@ -22,7 +22,7 @@ const SCHEMA = z.strictObject({
     .record(z.string().regex(/^[\w!#$%&'*+.^`|~-]+$/, 'expected the name of a header'), TEMPLATE)
     .default({})
     .describe('Further headers, such as authorization = "Bearer ${env:TOKEN}".'),
-  body: TEMPLATE.optional().describe(
+  body: PAYLOAD_TEMPLATE.optional().describe(
     'Body template, such as {"t": ${payload.temp}}. Values are encoded for the content type; "${payload}" alone sends the payload unchanged. By default, the whole message as a JSON object.',
   ),
   escape_formulas: z

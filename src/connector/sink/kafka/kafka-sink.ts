@@ -9,7 +9,7 @@ import { type BridgeRoute, hasMarks, markLeaving, mayLeave } from '../loop-detec
 import { encodeEach, RecordError, SKIP } from '../record-error.ts'
 import { utf8Text } from '../scalar.ts'
 import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
-import { fillTemplate, TEMPLATE, textOf } from '../template.ts'
+import { fillTemplate, PAYLOAD_TEMPLATE, TEMPLATE, textOf } from '../template.ts'
 import { payloadFor, requiredText } from '../template-bytes.ts'
 import { bridgeRouteOf, CLUSTER_SECRETS, CLUSTER_SETTINGS, remoteClusterOf } from './cluster-settings.ts'
 import { type Header, headersOf } from './kafka-headers.ts'
@@ -22,7 +22,7 @@ const SCHEMA = z.strictObject({
     .describe('Topic in Kafka: readings, or mqtt.${topic.0}.'),
   // Overrides the common `key` setting, so that lanes and partitions order by the same key.
   key: TEMPLATE.optional().describe('Key of the record. Messages with one key keep their order. By default their topic.'),
-  payload: TEMPLATE.optional().describe('Value of the record. By default the payload as it is.'),
+  payload: PAYLOAD_TEMPLATE.optional().describe('Value of the record. By default the payload as it is.'),
   headers: z.record(z.string().min(1), TEMPLATE).default({}).describe('Further headers: { site = "${topic.1}" }.'),
   compression: z.enum(['none', 'gzip']).default('none').describe('Compression of record batches.'),
   ...CONNECTION,

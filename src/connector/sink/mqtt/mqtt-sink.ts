@@ -17,7 +17,7 @@ import { encodeEach, lifetimeOf, SKIP } from '../record-error.ts'
 import { CA_CERTIFICATE, CLIENT_CERTIFICATE, connectionOutcome, SERVER_NAME } from '../server.ts'
 import { DURATION } from '../setting.ts'
 import { type Refusal, type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
-import { TEMPLATE } from '../template.ts'
+import { PAYLOAD_TEMPLATE, TEMPLATE } from '../template.ts'
 import { payloadFor } from '../template-bytes.ts'
 import { STRIP_PREFIX, topicFor } from '../topic-name.ts'
 import { ConnectionLock } from './connection-lock.ts'
@@ -38,7 +38,7 @@ const SCHEMA = z.strictObject({
     'Remote topic: site-7/${topic}. Values other than the topic must not contain "/", "+" or "#".',
   ),
   strip_prefix: STRIP_PREFIX,
-  payload: TEMPLATE.optional().describe('Payload template. By default the payload is unchanged.'),
+  payload: PAYLOAD_TEMPLATE.optional().describe('Payload template. By default the payload is unchanged.'),
   qos: z
     .union([z.literal(0), z.literal(1), z.literal(2)])
     .default(1)

@@ -23,9 +23,11 @@ const SCHEMA = z.strictObject({
     .regex(/^[\w$]{1,64}$/, 'expected a name of letters, digits, "_" and "$"')
     .default('mqtt_messages')
     .describe('Destination table, created if missing. Not used with `sql`.'),
-  sql: STATEMENT.optional().describe(
-    'Statement for each message instead: insert into t (id, temp) values (${id}, ${payload.temp}) on duplicate key update id = id',
-  ),
+  sql: STATEMENT.meta({ 'x-multiline': true })
+    .optional()
+    .describe(
+      'Statement for each message instead: insert into t (id, temp) values (${id}, ${payload.temp}) on duplicate key update id = id',
+    ),
   tls: z
     .boolean()
     .default(false)

@@ -32,9 +32,9 @@ const SCHEMA = z.strictObject({
     .regex(/^([a-z_][a-z0-9_]{0,62}\.)?[a-z_][a-z0-9_]{0,62}$/, 'expected a name of lowercase letters, digits and "_"')
     .default('mqtt_messages')
     .describe('Destination table, created if missing. Not used with `sql`.'),
-  sql: STATEMENT.optional().describe(
-    'Statement for each message instead: insert into readings (id, temp) values (${id}, ${payload.temp}) on conflict do nothing',
-  ),
+  sql: STATEMENT.meta({ 'x-multiline': true })
+    .optional()
+    .describe('Statement for each message instead: insert into readings (id, temp) values (${id}, ${payload.temp}) on conflict do nothing'),
   ca: CA_CERTIFICATE,
   server_name: SERVER_NAME,
   timeout: DURATION.prefault('30s').describe('A statement that takes longer is cancelled and retried.'),

@@ -8,7 +8,7 @@ import { isRouteProperty } from '../loop-detection.ts'
 import { MarkedWriter } from '../marked-writer.ts'
 import { encodeEach, RecordError } from '../record-error.ts'
 import { type LocalTopics, type Refusal, type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
-import { fillTemplate, TEMPLATE } from '../template.ts'
+import { fillTemplate, PAYLOAD_TEMPLATE, TEMPLATE } from '../template.ts'
 import { isDeletion, optionalInJson, payloadFor, requiredText } from '../template-bytes.ts'
 import { LEVELS_MAX, STRIP_PREFIX, topicFor } from '../topic-name.ts'
 
@@ -29,7 +29,7 @@ const SCHEMA = z.strictObject({
     examples: ['alerts/${topic.1}'],
   }),
   strip_prefix: STRIP_PREFIX,
-  payload: TEMPLATE.optional().describe(
+  payload: PAYLOAD_TEMPLATE.optional().describe(
     'Payload template; "${fields}" is all of `set` as JSON. By default the message, or with `each` the element.',
   ),
   retain: z.boolean().default(false).describe('Retain the output.'),

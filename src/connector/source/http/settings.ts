@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 // Settings of the HTTP source.
 import * as z from 'zod'
-import { TEMPLATE } from '../../sink/template.ts'
+import { PAYLOAD_TEMPLATE, TEMPLATE } from '../../sink/template.ts'
 
 export const HTTP_SETTINGS = z.strictObject({
   topic: TEMPLATE.prefault('${topic}').describe(
     'Topic of the messages: hooks/${payload.kind}. By default the path behind /ingest/, which begins with the name of the connector.',
   ),
-  payload: TEMPLATE.optional().describe('Payload of the messages. By default the body as it is.'),
+  payload: PAYLOAD_TEMPLATE.optional().describe('Payload of the messages. By default the body as it is.'),
   array: z.boolean().default(true).describe('Each member of a JSON array is a message. Otherwise the array is one.'),
   qos: z
     .union([z.literal(0), z.literal(1), z.literal(2)])

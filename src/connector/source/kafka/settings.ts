@@ -2,7 +2,7 @@
 // Settings of the Kafka source.
 import * as z from 'zod'
 import { CLUSTER_SETTINGS, TOPIC_NAME } from '../../sink/kafka/cluster-settings.ts'
-import { TEMPLATE } from '../../sink/template.ts'
+import { PAYLOAD_TEMPLATE, TEMPLATE } from '../../sink/template.ts'
 
 const { brokers, ...CONNECTION } = CLUSTER_SETTINGS.shape
 
@@ -21,7 +21,7 @@ export const KAFKA_SETTINGS = z.strictObject({
     .describe(
       '${topic} is the header mqtt.topic, which a connector of type kafka writes, where a record has it. Producers choose it freely.',
     ),
-  payload: TEMPLATE.optional().describe('Payload template. By default the value is unchanged.'),
+  payload: PAYLOAD_TEMPLATE.optional().describe('Payload template. By default the value is unchanged.'),
   retain: z.boolean().default(false).describe('Messages are published as retained ones. A tombstone deletes the retained message.'),
   ...CONNECTION,
 })

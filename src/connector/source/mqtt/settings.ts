@@ -4,7 +4,7 @@ import * as z from 'zod'
 import { HOPS_SETTING } from '../../sink/loop-detection.ts'
 import { CA_CERTIFICATE, CLIENT_CERTIFICATE, SERVER_NAME, serverUrl } from '../../sink/server.ts'
 import { DURATION } from '../../sink/setting.ts'
-import { TEMPLATE } from '../../sink/template.ts'
+import { PAYLOAD_TEMPLATE, TEMPLATE } from '../../sink/template.ts'
 import { STRIP_PREFIX } from '../../sink/topic-name.ts'
 
 export const MQTT_SETTINGS = z.strictObject({
@@ -22,7 +22,7 @@ export const MQTT_SETTINGS = z.strictObject({
     'Local topic: site-7/${topic}. Values other than the topic must not contain "/", "+" or "#".',
   ),
   strip_prefix: STRIP_PREFIX,
-  payload: TEMPLATE.optional().describe('Payload template. By default the payload is unchanged.'),
+  payload: PAYLOAD_TEMPLATE.optional().describe('Payload template. By default the payload is unchanged.'),
   qos: z
     .union([z.literal(0), z.literal(1), z.literal(2)])
     .default(2)

@@ -4,7 +4,7 @@ import * as z from 'zod'
 import { hostUrls } from '#base/text/host-urls'
 import type { LocalAddress, RemoteQueue } from '#contract/client/amqp-gateway'
 import { CA_CERTIFICATE, CLIENT_CERTIFICATE, hostListDefects, SERVER_NAME, serverUrl } from '../../sink/server.ts'
-import { TEMPLATE } from '../../sink/template.ts'
+import { PAYLOAD_TEMPLATE, TEMPLATE } from '../../sink/template.ts'
 
 const SHORT_STRING_BYTES_MAX = 255
 const isShort = (text: string): boolean => Buffer.byteLength(text) <= SHORT_STRING_BYTES_MAX
@@ -37,7 +37,7 @@ export const RABBITMQ_SETTINGS = z
     topic: TEMPLATE.optional().describe(
       'Local topic to publish to, instead of a queue: rabbit/${topic}. ${topic} is the routing key with "/" for ".".',
     ),
-    payload: TEMPLATE.optional().describe('Payload template for `topic`. By default the body is unchanged.'),
+    payload: PAYLOAD_TEMPLATE.optional().describe('Payload template for `topic`. By default the body is unchanged.'),
     username: z.string().optional().describe('User name, instead of the one in `url`.'),
     password: z.string().optional().describe('Password, instead of the one in `url`: "${env:CONNECTOR_PASSWORD}".'),
     prefetch: z.number().int().min(1).max(10_000).default(256).describe('Maximum unacknowledged messages.'),

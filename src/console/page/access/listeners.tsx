@@ -8,7 +8,8 @@ import { Field, SelectField, textIn } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { type Column, Table } from '../../component/table.tsx'
 import { QOS } from '../message/topic.tsx'
-import type { PageProps } from '../page.ts'
+import { hasRole, type PageProps } from '../page.ts'
+import { AnonymousSwitch } from './anonymous-switch.tsx'
 
 const ACTIONS = [
   ['publish', 'Publish'],
@@ -30,7 +31,7 @@ const VERDICT_COLUMNS: readonly Column<AccessVerdict>[] = [
   { title: 'Decided by', kind: 'text', render: ({ decidedBy }) => decidedBy },
 ]
 
-export function Listeners({ api }: PageProps) {
+export function Listeners({ api, role }: PageProps) {
   const listeners = usePolled('access', 10_000, () => api.get<ListResponse<ListenerAccess>>('/access'))
   const [{ query, run }, setQuestion] = useState({ query: '', run: 0 })
   const submit = (event: SubmitEvent): void => {
@@ -42,6 +43,7 @@ export function Listeners({ api }: PageProps) {
   }
   return (
     <>
+      {api.tenant === undefined && hasRole(role, 'admin') && <AnonymousSwitch api={api} onChanged={listeners.refresh} />}
       <Failure of={listeners.failure} />
       {listeners.value && (
         <Table

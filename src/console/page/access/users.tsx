@@ -1,43 +1,34 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists and edits the users that clients authenticate as.
-import { type AdminApi, queryOf, segmentOf } from '../../api/admin-api.ts'
+import { type AdminApi, queryOf } from '../../api/admin-api.ts'
 import type { ClusterMember, ListResponse, Permission, TopicPermission, User } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
-import { ConfirmedButton } from '../../component/confirmed-button.tsx'
-import { CheckField, DialogForm, Field, listIn, PasswordOwner, SelectField } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { Search, searchTextOf } from '../../component/search.tsx'
 import { type Column, Table } from '../../component/table.tsx'
 import { Outcome } from '../../component/title.tsx'
 import { SHOWN_MAX, TruncationNotice } from '../../component/truncation-notice.tsx'
-import { type ActionRunner, useActionRunner } from '../../component/use-action-runner.ts'
-import { hasRole, type PageProps } from '../page.ts'
-import { PermissionForm, PermissionTables } from './permissions.tsx'
+import { DeleteButton, ResourceForm } from '../../resource/resource-form.tsx'
+import { type Editor, useEditor } from '../../resource/use-editor.ts'
+import type { PageProps } from '../page.ts'
+import { LiftButton, PermissionForm, PermissionTables } from './permissions.tsx'
 
-const TAGS_NOTE = "For RabbitMQ's management API, separated by commas: management, policymaker, monitoring, administrator"
+const FOR_IMPORTS = ['passwordHash', 'secondHash', 'signingKey']
+const FIELD_ORDER = ['username', 'password', 'allowAnonymous', 'superuser', 'link', 'tags']
+const TAGS = { description: "For RabbitMQ's management API: management, policymaker, monitoring or administrator." }
+const NEW_PASSWORD = { title: 'New password', description: "Empty keeps the password. A new one disconnects the user's clients." }
 
 export function Users({ api, role, route: { query } }: PageProps) {
   const username = searchTextOf(query, 'name', true)
   const path = `/users${queryOf({ username, limit: SHOWN_MAX })}`
   const users = usePolled(path, 10_000, () => api.get<ListResponse<User>>(path))
   const granted = usePolled(`permissions ${path}`, 10_000, () => loadPermissions(api, username))
-  const actions = useActionRunner(() => {
+  const editor = useEditor({ api, role }, () => {
     users.refresh()
     granted.refresh()
   })
   const found = users.value?.data ?? []
-  const isAdmin = hasRole(role, 'admin')
-  const create = (fields: FormData): Promise<unknown> => {
-    const user = {
-      username: fields.get('username'),
-      password: fields.get('password'),
-      superuser: fields.has('superuser'),
-      link: fields.has('link'),
-      tags: listIn(fields, 'tags'),
-      ...(fields.has('anonymous') && { allowAnonymous: fields.get('anonymous') === 'allow' }),
-    }
-    return actions.send(api.send('POST', '/users', user), `${user.username} was created.`)
-  }
+  const isFirst = api.tenant === undefined && username === undefined && users.value?.data.length === 0
   const columns: readonly Column<User>[] = [
     { title: 'User', kind: 'text', render: ({ username }) => username },
     {
@@ -46,19 +37,23 @@ export function Users({ api, role, route: { query } }: PageProps) {
     },
     { title: 'Tags', kind: 'text', isWide: true, render: ({ tags }) => tags.join(', ') },
     { title: 'Source', isWide: true, render: ({ source }) => (source === 'file' ? 'configuration file' : 'cluster') },
-    {
-      title: '',
-      render: (user) => isAdmin && <UserActions api={api} actions={actions} user={user} />,
-    },
+    { title: '', render: (user) => <UserButtons editor={editor} user={user} /> },
   ]
   return (
     <>
       <Search path={['access']} params={query} by={[['name', 'User name contains']]}>
-        {isAdmin && (
-          <UserForm isFirst={api.tenant === undefined && username === undefined && users.value?.data.length === 0} onSend={create} />
-        )}
+        <ResourceForm
+          editor={editor}
+          resource="users"
+          text="Create user"
+          submitLabel="Create"
+          primary={FIELD_ORDER}
+          hidden={isFirst ? FOR_IMPORTS : [...FOR_IMPORTS, 'allowAnonymous']}
+          schemas={{ tags: TAGS }}
+          required={['password', 'allowAnonymous']}
+        />
       </Search>
-      <Outcome of={actions} />
+      <Outcome of={editor.actions} />
       <Failure of={users.failure ?? granted.failure} />
       {found.length > 0 && (
         <Table label="Users" entries={found} keyOf={({ username, source }) => `${source} ${username}`} columns={columns} />
@@ -67,9 +62,7 @@ export function Users({ api, role, route: { query } }: PageProps) {
       {users.value && found.length === 0 && <p class="empty">{username === undefined ? noUsersIn(api) : 'No matching users.'}</p>}
       {granted.value && (
         <PermissionTables
-          api={api}
-          actions={actions}
-          isAdmin={isAdmin}
+          editor={editor}
           permissions={granted.value.permissions.data}
           topicPermissions={granted.value.topicPermissions.data}
         />
@@ -91,88 +84,29 @@ async function loadPermissions(api: AdminApi, contains: string | undefined) {
   return { permissions, topicPermissions }
 }
 
-interface UserActionsProps {
-  readonly api: AdminApi
-  readonly actions: ActionRunner
-  readonly user: User
-}
-
-const UserActions = ({ api, actions, user }: UserActionsProps) => (
+const UserButtons = ({ editor, user }: { readonly editor: Editor; readonly user: User }) => (
   <span class="line">
-    {!user.superuser && <PermissionForm api={api} actions={actions} username={user.username} />}
-    {user.source === 'cluster' && <ClusterUserActions api={api} actions={actions} user={user} />}
-  </span>
-)
-
-const ClusterUserActions = ({ api, actions, user: { username, tags } }: UserActionsProps) => (
-  <>
-    <DialogForm
-      text="Set tags"
-      submitLabel="Save"
-      onSend={(fields) =>
-        actions.send(
-          api.send('PUT', `/users/${segmentOf(username)}`, { tags: listIn(fields, 'tags') ?? [] }),
-          `The tags of ${username} were set.`,
-        )
-      }
-    >
-      <Field name="tags" label={`Tags of ${username}`} value={tags.join(', ')} note={TAGS_NOTE} />
-    </DialogForm>
-    <DialogForm
-      text="New password"
-      submitLabel="Change"
-      onSend={(fields) =>
-        actions.send(
-          api.send('PUT', `/users/${segmentOf(username)}`, { password: fields.get('password') }),
-          `The password of ${username} was changed.`,
-        )
-      }
-    >
-      <PasswordOwner name={username} />
-      <Field
-        name="password"
-        label={`New password of ${username}`}
-        type="password"
-        isRequired
-        note="Clients of this user will be disconnected"
-      />
-    </DialogForm>
-    <ConfirmedButton
-      text="Delete"
-      question={`Delete the user ${username}?`}
-      explanation="Its permissions will be deleted, and its clients disconnected."
-      api={api}
-      actions={actions}
-      change={['DELETE', `/users/${segmentOf(username)}`]}
-      notice={`${username} was deleted.`}
-    />
-  </>
-)
-
-interface UserFormProps {
-  /** Creating the first user turns authentication on, so the form also asks about anonymous clients. */
-  readonly isFirst: boolean
-  readonly onSend: (fields: FormData) => Promise<unknown>
-}
-
-const UserForm = ({ isFirst, onSend }: UserFormProps) => (
-  <DialogForm text="Create user" submitLabel="Create" isPrimary onSend={onSend}>
-    <Field name="username" label="User name" isRequired />
-    <Field name="password" label="Password" type="password" isRequired />
-    <Field name="tags" label="Tags" note={TAGS_NOTE} />
-    <CheckField name="superuser" label="Superuser (bypasses ACL rules)" />
-    <CheckField name="link" label="May link an edge to this cluster" />
-    {isFirst && (
-      <SelectField
-        name="anonymous"
-        label="This is the first user. Allow anonymous clients?"
-        options={[
-          ['allow', 'Keep allowing them'],
-          ['refuse', 'Reject and disconnect them'],
-        ]}
-      />
+    {!user.superuser && <PermissionForm editor={editor} username={user.username} />}
+    {user.restricted && <LiftButton editor={editor} username={user.username} />}
+    {user.source === 'cluster' && (
+      <>
+        <ResourceForm
+          editor={editor}
+          resource="users"
+          item={user}
+          primary={FIELD_ORDER}
+          hidden={FOR_IMPORTS}
+          schemas={{ password: NEW_PASSWORD, tags: TAGS }}
+        />
+        <DeleteButton
+          editor={editor}
+          resource="users"
+          item={user}
+          explanation="Its permissions will be deleted, and its clients disconnected."
+        />
+      </>
     )}
-  </DialogForm>
+  </span>
 )
 
 /** The admin and cluster ports. Every other listener accepts clients. */

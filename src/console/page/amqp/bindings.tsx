@@ -1,22 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 // The bindings to a queue or from an exchange.
-import { queryOf } from '../../api/admin-api.ts'
 import type { AmqpBinding } from '../../api/types.ts'
-import { usePagedList } from '../../api/use-paged-list.ts'
-import { ConfirmedButton } from '../../component/confirmed-button.tsx'
-import { DialogForm, Field, SelectField, textIn } from '../../component/dialog-form.tsx'
-import { List } from '../../component/list.tsx'
 import type { Column } from '../../component/table.tsx'
-import { Outcome } from '../../component/title.tsx'
-import { useActionRunner } from '../../component/use-action-runner.ts'
-import { hasRole, type PageProps } from '../page.ts'
-import { ArgumentsField, argumentsIn, argumentsText } from './arguments.tsx'
+import { ResourcePage, summaryOf } from '../../resource/resource-page.tsx'
+import type { PageProps } from '../page.ts'
 import { resourceLink, resourceOf } from './vhost.tsx'
-
-const DESTINATION_TYPES = [
-  ['queue', 'Queue'],
-  ['exchange', 'Exchange'],
-] as const
 
 const SOURCE_COLUMN: Column<AmqpBinding> = {
   title: 'Exchange',
@@ -33,7 +21,7 @@ const DESTINATION_COLUMN: Column<AmqpBinding> = {
 }
 const MATCH_COLUMNS: readonly Column<AmqpBinding>[] = [
   { title: 'Routing key', kind: 'text', render: ({ routingKey }) => <code>{routingKey}</code> },
-  { title: 'Arguments', kind: 'text', render: (binding) => argumentsText(binding.arguments) },
+  { title: 'Arguments', kind: 'text', render: (binding) => summaryOf(binding.arguments) },
 ]
 
 interface BindingsProps extends Pick<PageProps, 'api' | 'role' | 'route'> {
@@ -41,55 +29,32 @@ interface BindingsProps extends Pick<PageProps, 'api' | 'role' | 'route'> {
   readonly side: 'queue' | 'source'
 }
 
-export function Bindings({ api, role, route, side }: BindingsProps) {
-  const { vhost, name } = resourceOf(route)
-  const page = usePagedList<AmqpBinding>(api, '/amqp/bindings', { vhost, [side]: name }, route.query)
-  const actions = useActionRunner(page.refresh)
-  const bind = (fields: FormData): Promise<void> => {
-    const other = textIn(fields, 'other')
-    const ends = side === 'queue' ? { source: other, destination: name } : { source: name, destination: other }
-    const body = { ...ends, destinationType: textIn(fields, 'type'), routingKey: textIn(fields, 'key'), arguments: argumentsIn(fields) }
-    return actions.send(api.send('POST', `/amqp/bindings${queryOf({ vhost })}`, body), 'The binding was added.')
-  }
-  const unbindColumn: Column<AmqpBinding> = {
-    title: '',
-    render: ({ vhost: _, ...binding }) => (
-      <ConfirmedButton
-        text="Unbind"
-        question={`Unbind ${binding.destination} from ${binding.source}?`}
-        explanation="Messages that were already routed are not affected."
-        api={api}
-        actions={actions}
-        change={['POST', `/amqp/bindings/delete${queryOf({ vhost })}`, binding]}
-        notice="The binding was deleted."
-      />
-    ),
-  }
-  const mayChange = hasRole(role, 'operator')
+export function Bindings({ side, ...props }: BindingsProps) {
+  const { vhost, name } = resourceOf(props.route)
+  const preset = side === 'queue' ? { vhost, destination: name, destinationType: 'queue' } : { vhost, source: name }
   return (
-    <>
-      {mayChange && <BindForm side={side} onSend={bind} />}
-      <Outcome of={actions} />
-      <List
-        label="Bindings"
-        page={page}
-        keyOf={(binding) => JSON.stringify(binding)}
-        columns={[side === 'queue' ? SOURCE_COLUMN : DESTINATION_COLUMN, ...MATCH_COLUMNS, ...(mayChange ? [unbindColumn] : [])]}
-        empty={side === 'queue' ? 'Only the default exchange routes to this queue.' : 'The exchange has no bindings.'}
-        path={route.path}
-        params={route.query}
-      />
-    </>
+    <ResourcePage<AmqpBinding>
+      {...props}
+      resource="bindings"
+      title="Bindings"
+      isTab
+      filter={{ vhost, [side]: name }}
+      columns={[side === 'queue' ? SOURCE_COLUMN : DESTINATION_COLUMN, ...MATCH_COLUMNS]}
+      empty={side === 'queue' ? 'Only the default exchange routes to this queue.' : 'The exchange has no bindings.'}
+      addition={{
+        text: 'Add a binding',
+        submitLabel: 'Bind',
+        isPrimary: false,
+        preset,
+        hidden: Object.keys(preset),
+        notice: () => 'The binding was added.',
+      }}
+      deletion={({ source, destination }) => ({
+        text: 'Unbind',
+        question: `Unbind ${destination} from ${source}?`,
+        explanation: 'Messages that were already routed are not affected.',
+        notice: 'The binding was deleted.',
+      })}
+    />
   )
 }
-
-const BindForm = ({ side, onSend }: Pick<BindingsProps, 'side'> & { readonly onSend: (fields: FormData) => Promise<void> }) => (
-  <div>
-    <DialogForm text="Add a binding" submitLabel="Bind" onSend={onSend}>
-      {side === 'source' && <SelectField name="type" label="Route to" options={DESTINATION_TYPES} />}
-      <Field name="other" label={side === 'queue' ? 'Exchange' : 'Name'} isRequired />
-      <Field name="key" label="Routing key" placeholder="order.*" />
-      <ArgumentsField example="x-match=any" />
-    </DialogForm>
-  </div>
-)

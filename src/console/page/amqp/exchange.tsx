@@ -2,10 +2,10 @@
 // Detail page of an AMQP exchange and its bindings.
 import type { AmqpExchange } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
-import { ConfirmedButton } from '../../component/confirmed-button.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { Outcome, Title } from '../../component/title.tsx'
-import { useActionRunner } from '../../component/use-action-runner.ts'
+import { DeleteButton } from '../../resource/resource-form.tsx'
+import { useEditor } from '../../resource/use-editor.ts'
 import { AmqpTestMessage } from '../message/test-message.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
@@ -20,7 +20,8 @@ export function ExchangePage({ api, role, route }: PageProps) {
   const { vhost, name } = resourceOf(route)
   const path = apiPath('exchanges', { vhost, name })
   const polled = usePolled(path, POLL_INTERVAL_MS, async () => (await api.find<AmqpExchange>(path)) ?? null)
-  const actions = useActionRunner(polled.refresh)
+  const editor = useEditor({ api, role }, polled.refresh)
+  const { actions } = editor
   const exchange = polled.value
   return (
     <>
@@ -31,15 +32,12 @@ export function ExchangePage({ api, role, route }: PageProps) {
         {exchange && !exchange.internal && hasRole(role, 'operator') && (
           <AmqpTestMessage api={api} actions={actions} section="exchanges" to={exchange} />
         )}
-        {exchange && !name.startsWith('amq.') && hasRole(role, 'operator') && (
-          <ConfirmedButton
-            text="Delete"
-            question={`Delete the exchange ${name}?`}
+        {exchange && !name.startsWith('amq.') && (
+          <DeleteButton
+            editor={editor}
+            resource="exchanges"
+            item={exchange}
             explanation="Its bindings will be deleted, and publishing to it will fail."
-            api={api}
-            actions={actions}
-            change={['DELETE', path]}
-            notice="The exchange was deleted."
           />
         )}
       </Title>

@@ -1,19 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // All AMQP exchanges.
-import { queryOf } from '../../api/admin-api.ts'
 import type { AmqpExchange } from '../../api/types.ts'
-import { requireUnusedName } from '../../api/unused-name.ts'
 import { usePagedList } from '../../api/use-paged-list.ts'
-import { DialogForm, Field, SelectField, textIn } from '../../component/dialog-form.tsx'
 import { List } from '../../component/list.tsx'
 import { Search, searchTextOf } from '../../component/search.tsx'
 import type { Column } from '../../component/table.tsx'
-import { Title } from '../../component/title.tsx'
-import { hasRole, type PageProps } from '../page.ts'
-import { ArgumentsField, argumentsIn } from './arguments.tsx'
-import { apiPath, resourceKey, resourceLink, useVhosts, VhostField, VhostFilter, vhostColumns } from './vhost.tsx'
-
-const TYPES = ['direct', 'fanout', 'topic', 'headers', 'x-consistent-hash', 'x-delayed-message'].map((type) => [type, type] as const)
+import { Outcome, Title } from '../../component/title.tsx'
+import { ResourceForm } from '../../resource/resource-form.tsx'
+import { useEditor } from '../../resource/use-editor.ts'
+import type { PageProps } from '../page.ts'
+import { inVhost, resourceKey, resourceLink, useVhosts, VhostFilter, vhostColumns } from './vhost.tsx'
 
 export const featuresOf = ({ durable, autoDelete, internal }: AmqpExchange): string =>
   [durable ? 'durable' : 'transient', autoDelete && 'auto-delete', internal && 'internal'].filter(Boolean).join(', ')
@@ -33,25 +29,20 @@ export function ExchangesPage({ api, role, route }: PageProps) {
   const vhosts = useVhosts(api)
   const filter = { contains: searchTextOf(query, 'name', true), vhost: query.get('vhost') ?? undefined }
   const page = usePagedList<AmqpExchange>(api, '/amqp/exchanges', filter, query)
-  const create = async (fields: FormData): Promise<void> => {
-    const [vhost, name] = [String(fields.get('vhost')), textIn(fields, 'name')]
-    if (name !== undefined) await requireUnusedName(api, `The exchange '${name}'`, { path: apiPath('exchanges', { vhost, name }) })
-    const body = { name, type: textIn(fields, 'type'), arguments: argumentsIn(fields) }
-    const exchange = await api.send<AmqpExchange>('POST', `/amqp/exchanges${queryOf({ vhost })}`, body)
-    location.hash = resourceLink('exchanges', exchange)
-  }
+  const editor = useEditor({ api, role }, page.refresh)
   return (
     <>
       <Title text="Exchanges" note="Bind a queue to amq.topic to receive MQTT and Kafka messages">
-        {hasRole(role, 'operator') && (
-          <DialogForm text="Create an exchange" submitLabel="Create" isPrimary onSend={create}>
-            <VhostField vhosts={vhosts} route={route} />
-            <Field name="name" label="Name" placeholder="events" isRequired />
-            <SelectField name="type" label="Type" options={TYPES} />
-            <ArgumentsField example="alternate-exchange=unrouted" />
-          </DialogForm>
-        )}
+        <ResourceForm<AmqpExchange>
+          {...inVhost(vhosts, route, { type: 'direct' })}
+          editor={editor}
+          resource="exchanges"
+          text="Create an exchange"
+          submitLabel="Create"
+          onSaved={(saved) => location.assign(resourceLink('exchanges', saved))}
+        />
       </Title>
+      <Outcome of={editor.actions} />
       <Search path={path} params={query} by={[['name', 'Name']]}>
         <VhostFilter vhosts={vhosts} route={route} />
       </Search>

@@ -13,7 +13,9 @@ import { List } from '../../component/list.tsx'
 import { Stat } from '../../component/stat.tsx'
 import type { Column } from '../../component/table.tsx'
 import { Outcome, Tabs, Title, tabIn } from '../../component/title.tsx'
-import { type ActionRunner, useActionRunner } from '../../component/use-action-runner.ts'
+import type { ActionRunner } from '../../component/use-action-runner.ts'
+import { DeleteButton } from '../../resource/resource-form.tsx'
+import { useEditor } from '../../resource/use-editor.ts'
 import { PlacementLink } from '../cluster/placement.tsx'
 import { MessagesDownload } from '../message/downloads.tsx'
 import { CountField, MoveStatus, startMove } from '../message/move-status.tsx'
@@ -52,7 +54,8 @@ export function QueuePage({ api, role, route }: PageProps) {
   const resource = resourceOf(route)
   const path = apiPath('queues', resource)
   const polled = usePolled(path, POLL_INTERVAL_MS, async () => (await api.find<AmqpQueue>(path)) ?? null)
-  const actions = useActionRunner(polled.refresh)
+  const editor = useEditor({ api, role }, polled.refresh)
+  const { actions } = editor
   const queue = polled.value
   const tabs = TABS.filter(([tab]) => queue?.type !== 'stream' || tab === 'consumers' || tab === 'bindings')
   const tab = tabIn(route.query, tabs)
@@ -65,6 +68,14 @@ export function QueuePage({ api, role, route }: PageProps) {
         {queue && api.tenant === undefined && <PlacementLink protocol="amqp" name={resource.name} vhost={resource.vhost} />}
         {queue && <MessagesDownload api={api} actions={actions} of={{ queue: resource.name, vhost: resource.vhost }} />}
         {queue && hasRole(role, 'operator') && <Actions api={api} queue={queue} actions={actions} />}
+        {queue && (
+          <DeleteButton
+            editor={editor}
+            resource="queues"
+            item={queue}
+            explanation="Its messages and bindings will be deleted, and its consumers cancelled."
+          />
+        )}
       </Title>
       <Outcome of={actions} />
       <Failure of={polled.failure} />
@@ -156,15 +167,6 @@ const Actions = ({ api, queue, actions }: ActionsProps) => (
         notice="The dead letters were purged."
       />
     )}
-    <ConfirmedButton
-      text="Delete"
-      question={`Delete the queue ${queue.name}?`}
-      explanation="Its messages and bindings will be deleted, and its consumers cancelled."
-      api={api}
-      actions={actions}
-      change={['DELETE', apiPath('queues', queue)]}
-      notice="The queue was deleted."
-    />
   </>
 )
 

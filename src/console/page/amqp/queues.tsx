@@ -1,19 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 // All AMQP queues, with their depth and rates.
-import { queryOf } from '../../api/admin-api.ts'
 import type { AmqpQueue } from '../../api/types.ts'
-import { requireUnusedName } from '../../api/unused-name.ts'
 import { usePagedList } from '../../api/use-paged-list.ts'
-import { DialogForm, Field, textIn } from '../../component/dialog-form.tsx'
 import { formatCount, formatRate } from '../../component/format.ts'
 import { List } from '../../component/list.tsx'
 import { FilterSelect, Search, searchTextOf } from '../../component/search.tsx'
 import type { Column } from '../../component/table.tsx'
-import { Title } from '../../component/title.tsx'
-import { hasRole, type PageProps } from '../page.ts'
-import { ArgumentsField, argumentsIn } from './arguments.tsx'
+import { Outcome, Title } from '../../component/title.tsx'
+import { ResourceForm } from '../../resource/resource-form.tsx'
+import { useEditor } from '../../resource/use-editor.ts'
+import type { PageProps } from '../page.ts'
 import { type QueueRates, useQueueRates } from './use-queue-rates.ts'
-import { apiPath, resourceKey, resourceLink, useVhosts, VhostField, VhostFilter, vhostColumns } from './vhost.tsx'
+import { inVhost, resourceKey, resourceLink, useVhosts, VhostFilter, vhostColumns } from './vhost.tsx'
 
 const ORDERS = [
   ['name', 'By name'],
@@ -53,25 +51,21 @@ export function QueuesPage({ api, role, route }: PageProps) {
       return rates ? `${formatRate(rates[rate])}/s` : '–'
     },
   })
-  const create = async (fields: FormData): Promise<void> => {
-    const [vhost, name] = [String(fields.get('vhost')), textIn(fields, 'name')]
-    if (name !== undefined) await requireUnusedName(api, `The queue '${name}'`, { path: apiPath('queues', { vhost, name }) })
-    const body = { name, arguments: argumentsIn(fields) }
-    const queue = await api.send<AmqpQueue>('POST', `/amqp/queues${queryOf({ vhost })}`, body)
-    location.hash = resourceLink('queues', queue)
-  }
+  const editor = useEditor({ api, role }, page.refresh)
   const total = page.value?.meta.total
   return (
     <>
       <Title text="Queues" note={total !== undefined && `${formatCount(total)} ${filter.sort === 'depth' ? 'with messages' : 'in total'}`}>
-        {hasRole(role, 'operator') && (
-          <DialogForm text="Create a queue" submitLabel="Create" isPrimary onSend={create}>
-            <VhostField vhosts={vhosts} route={route} />
-            <Field name="name" label="Name" placeholder="orders" isRequired />
-            <ArgumentsField example="x-message-ttl=60000" />
-          </DialogForm>
-        )}
+        <ResourceForm<AmqpQueue>
+          {...inVhost(vhosts, route)}
+          editor={editor}
+          resource="queues"
+          text="Create a queue"
+          submitLabel="Create"
+          onSaved={(saved) => location.assign(resourceLink('queues', saved))}
+        />
       </Title>
+      <Outcome of={editor.actions} />
       <Search path={path} params={query} by={[['name', 'Name']]}>
         <VhostFilter vhosts={vhosts} route={route} />
         <FilterSelect path={path} params={query} name="sort" label="Order" options={ORDERS} />

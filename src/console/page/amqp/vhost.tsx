@@ -3,9 +3,10 @@
 import { type AdminApi, queryOf, segmentOf } from '../../api/admin-api.ts'
 import type { AmqpVhost, ListResponse } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
-import { SelectField } from '../../component/dialog-form.tsx'
 import { FilterSelect } from '../../component/search.tsx'
 import type { Column } from '../../component/table.tsx'
+import type { Item } from '../../resource/declarations.ts'
+import type { DraftOptions } from '../../resource/use-draft.ts'
 import { linkTo, type PageRoute } from '../route.ts'
 
 const DEFAULT_VHOST = '/'
@@ -34,8 +35,6 @@ export function useVhosts(api: AdminApi): readonly string[] {
   return value?.data.map(({ name }) => name) ?? []
 }
 
-const optionsOf = (vhosts: readonly string[]) => vhosts.map((name) => [name, name] as const)
-
 export const vhostColumns = (vhosts: readonly string[]): readonly Column<Resource>[] =>
   vhosts.length > 1 ? [{ title: 'Virtual host', isWide: true, render: ({ vhost }) => vhost }] : []
 
@@ -51,13 +50,13 @@ export const VhostFilter = ({ vhosts, route: { path, query } }: VhostProps) =>
       params={query}
       name="vhost"
       label="Virtual host"
-      options={[['', 'All virtual hosts'], ...optionsOf(vhosts)]}
+      options={[['', 'All virtual hosts'], ...vhosts.map((name) => [name, name] as const)]}
     />
   ) : null
 
-export const VhostField = ({ vhosts, route }: VhostProps) =>
-  vhosts.length > 1 ? (
-    <SelectField name="vhost" label="Virtual host" options={optionsOf(vhosts)} value={route.query.get('vhost') ?? DEFAULT_VHOST} />
-  ) : (
-    <input type="hidden" name="vhost" value={vhosts[0]} />
-  )
+/** The options of a form whose new item belongs to a virtual host. */
+export const inVhost = (vhosts: readonly string[], { query }: PageRoute, preset: Item = {}): DraftOptions => ({
+  preset: { vhost: query.get('vhost') || (vhosts.length === 1 ? vhosts[0] : DEFAULT_VHOST), ...preset },
+  hidden: vhosts.length > 1 ? [] : ['vhost'],
+  schemas: { vhost: { enum: vhosts } },
+})

@@ -8,7 +8,7 @@ import { Failure } from '../../component/failure.tsx'
 import { formatBytes, formatCappedCount, formatCount, formatDuration, formatRate, formatSince, formatTime } from '../../component/format.ts'
 import { PropertyList } from '../../component/property-list.tsx'
 import { Outcome } from '../../component/title.tsx'
-import { useActionRunner } from '../../component/use-action-runner.ts'
+import { useEditor } from '../../resource/use-editor.ts'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { BanButton } from './ban-button.tsx'
@@ -28,9 +28,10 @@ export function ClientPage({ api, name: clientId, role, route }: PageProps & { r
   const subscriptions = usePolled(`subscriptions ${name}`, 5000, () =>
     api.get<PageResponse<Subscription>>(`/subscriptions?clientId=${encodeURIComponent(clientId)}`),
   )
-  const actions = useActionRunner(() => {
+  const editor = useEditor({ api, role }, () => {
     for (const polled of [client, session, subscriptions]) polled.refresh()
   })
+  const { actions } = editor
   const isConnected = client.value !== undefined && client.value !== null
   const isPersistent = client.value?.sessionExpiry !== 0
   const isGone = client.value === null && session.value === null
@@ -60,7 +61,7 @@ export function ClientPage({ api, name: clientId, role, route }: PageProps & { r
                 notice="Disconnected. Most clients reconnect automatically."
               />
             )}
-            <BanButton api={api} actions={actions} client={client.value ?? { clientId }} />
+            <BanButton editor={editor} client={client.value ?? { clientId }} />
             {session.value && isPersistent && (
               <ConfirmedButton
                 text="End session"

@@ -9,7 +9,7 @@ import { formatBytes, formatCount, formatSince, formatTime } from '../../compone
 import { PropertyList } from '../../component/property-list.tsx'
 import { protocolLabel } from '../../component/protocol.ts'
 import { Outcome, Title } from '../../component/title.tsx'
-import { useActionRunner } from '../../component/use-action-runner.ts'
+import { useEditor } from '../../resource/use-editor.ts'
 import { resourceLink } from '../amqp/vhost.tsx'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
@@ -30,7 +30,8 @@ export const nameOf = ({ id, clientId, clientIds }: Connection): string => clien
 export function ConnectionPage({ api, role, name: id }: PageProps & { readonly name: string }) {
   const path = `/connections/${segmentOf(id)}`
   const polled = usePolled(path, POLL_INTERVAL_MS, async () => (await api.find<ConnectionDetail>(path)) ?? null)
-  const actions = useActionRunner(polled.refresh)
+  const editor = useEditor({ api, role }, polled.refresh)
+  const { actions } = editor
   const connection = polled.value
   return (
     <>
@@ -52,7 +53,7 @@ export function ConnectionPage({ api, role, name: id }: PageProps & { readonly n
               change={['DELETE', path]}
               notice="Disconnected. Most clients reconnect automatically."
             />
-            <BanButton api={api} actions={actions} client={connection} />
+            <BanButton editor={editor} client={connection} />
           </>
         )}
       </Title>

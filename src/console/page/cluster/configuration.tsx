@@ -11,6 +11,7 @@ import { FilterSelect, Search, searchTextOf } from '../../component/search.tsx'
 import { type Column, Table } from '../../component/table.tsx'
 import { Outcome, Tabs, Title, tabIn } from '../../component/title.tsx'
 import { useActionRunner } from '../../component/use-action-runner.ts'
+import { useEditor } from '../../resource/use-editor.ts'
 import type { PageProps } from '../page.ts'
 import { SettingButtons } from './setting-buttons.tsx'
 
@@ -35,13 +36,13 @@ export function ConfigurationPage(props: PageProps) {
   )
 }
 
-function Values({ api, route: { query } }: PageProps) {
+function Values({ api, role, route: { query } }: PageProps) {
   const node = query.get('node') ?? ''
   const settings = usePolled(`config ${node}`, 10_000, () =>
     api.get<ListResponse<Setting>>(node === '' ? '/config' : `/config?node=${encodeURIComponent(node)}`),
   )
   const nodes = usePolled('nodes', 30_000, () => api.get<ListResponse<ClusterMember>>('/nodes'))
-  const actions = useActionRunner(() => settings.refresh())
+  const editor = useEditor({ api, role }, settings.refresh)
   const text = searchTextOf(query, 'path', true)?.toLowerCase() ?? ''
   const section = query.get('section') ?? ''
   const all = settings.value?.data ?? []
@@ -52,7 +53,7 @@ function Values({ api, route: { query } }: PageProps) {
   const sections = [...new Set(all.map(sectionOf))].sort().map((name) => [name, name] as const)
   const buttons: Column<Setting> = {
     title: '',
-    render: (setting) => <SettingButtons api={api} actions={actions} setting={setting} all={all} />,
+    render: (setting) => <SettingButtons editor={editor} setting={setting} all={all} />,
   }
   return (
     <>
@@ -74,7 +75,7 @@ function Values({ api, route: { query } }: PageProps) {
           />
         )}
       </Search>
-      <Outcome of={actions} />
+      <Outcome of={editor.actions} />
       <Failure of={settings.failure} />
       {settings.value && isSummary && (
         <p class="muted">The other {all.length - shown.length} settings have their defaults. Choose a section or search to see them.</p>

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // Where a connector reads and writes, as its settings say. The API has already removed their secrets.
 import type { Connector, ConnectorType } from '../../api/types.ts'
-import type { Settings } from './settings-fields.tsx'
 
 const ADDRESS_KEYS = ['url', 'brokers', 'directory', 'file']
 /** The settings that name a place within a sink. */
@@ -16,7 +15,7 @@ function valueText(value: unknown): string {
   return items.slice(0, ITEMS_MAX).join(', ') + (items.length > ITEMS_MAX ? ` and ${items.length - ITEMS_MAX} more` : '')
 }
 
-function endsOf(settings: Settings, direction: ConnectorType['direction']): readonly End[] {
+function endsOf(settings: Connector['settings'], direction: ConnectorType['direction']): readonly End[] {
   const texts = (keys: readonly string[], isNamed: boolean): readonly string[] =>
     keys.filter((key) => valueText(settings[key]) !== '').map((key) => (isNamed ? `${key} ` : '') + valueText(settings[key]))
   const end = (label: string, plain: readonly string[], named: readonly string[] = []): End => [

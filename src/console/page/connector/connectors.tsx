@@ -3,13 +3,14 @@
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import type { Connector, ConnectorType, ListResponse } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
-import { ConfirmedButton } from '../../component/confirmed-button.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { formatCount, formatTime } from '../../component/format.ts'
 import { MissingNodes } from '../../component/missing-nodes.tsx'
 import { type Column, Table } from '../../component/table.tsx'
 import { Outcome, Title } from '../../component/title.tsx'
-import { type ActionRunner, useActionRunner } from '../../component/use-action-runner.ts'
+import type { ActionRunner } from '../../component/use-action-runner.ts'
+import { DeleteButton } from '../../resource/resource-form.tsx'
+import { useEditor } from '../../resource/use-editor.ts'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { ConnectorEnds } from './connector-ends.tsx'
@@ -21,7 +22,8 @@ const FAILING_STATES: readonly Connector['state'][] = ['blocked', 'retrying']
 export function ConnectorsPage({ api, role }: PageProps) {
   const connectors = usePolled('connectors', 2_000, () => api.get<ListResponse<Connector>>('/connectors'))
   const types = usePolled('connector-types', 3_600_000, () => api.get<ListResponse<ConnectorType>>('/connector-types'))
-  const actions = useActionRunner(() => connectors.refresh())
+  const editor = useEditor({ api, role }, connectors.refresh)
+  const { actions } = editor
   const all = connectors.value?.data ?? []
   const names = all.map(({ name }) => name)
   const columns: readonly Column<Connector>[] = [
@@ -36,20 +38,13 @@ export function ConnectorsPage({ api, role }: PageProps) {
       render: (connector) => (
         <div class="actions">
           {hasRole(role, 'operator') && <StateButtons api={api} actions={actions} connector={connector} />}
-          {hasRole(role, 'admin') && types.value && (
-            <ConnectorForm api={api} types={types.value.data} names={names} actions={actions} text="Change" existing={connector} />
-          )}
-          {hasRole(role, 'admin') && (
-            <ConfirmedButton
-              text="Delete"
-              question={`Delete the connector ${connector.name}?`}
-              explanation="Messages in its backlog will not be forwarded."
-              api={api}
-              actions={actions}
-              change={['DELETE', `/connectors/${segmentOf(connector.name)}`]}
-              notice={`${connector.name} was deleted.`}
-            />
-          )}
+          {types.value && <ConnectorForm editor={editor} types={types.value.data} names={names} existing={connector} />}
+          <DeleteButton
+            editor={editor}
+            resource="connectors"
+            item={connector}
+            explanation="Messages in its backlog will not be forwarded."
+          />
         </div>
       ),
     },
@@ -57,9 +52,7 @@ export function ConnectorsPage({ api, role }: PageProps) {
   return (
     <>
       <Title text="Connectors" note="Forward messages to and from other systems">
-        {hasRole(role, 'admin') && types.value && connectors.value && (
-          <ConnectorForm api={api} types={types.value.data} names={names} actions={actions} text="Add a connector" />
-        )}
+        {types.value && connectors.value && <ConnectorForm editor={editor} types={types.value.data} names={names} />}
       </Title>
       <Outcome of={actions} />
       <Failure of={connectors.failure ?? types.failure} />

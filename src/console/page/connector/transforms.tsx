@@ -3,25 +3,43 @@
 
 import type { TargetedSubmitEvent } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
-import type { Connector, ListResponse, Preview } from '../../api/types.ts'
-import { requireUnusedName } from '../../api/unused-name.ts'
+import type { AdminApi } from '../../api/admin-api.ts'
+import { stringifyExactly } from '../../api/exact-json.ts'
+import type { Connector, ConnectorType, ListResponse, Preview } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
-import { Field, listIn, SelectField, TextAreaField, textIn } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { formatCount, formatTime } from '../../component/format.ts'
-import { PayloadTypeField } from '../../component/payload-type-field.tsx'
 import { type Column, Table } from '../../component/table.tsx'
 import { Outcome, Title } from '../../component/title.tsx'
-import { useActionRunner } from '../../component/use-action-runner.ts'
+import type { Item } from '../../resource/declarations.ts'
+import { DraftField, DraftStatus } from '../../resource/draft-fields.tsx'
+import { useDraft } from '../../resource/use-draft.ts'
+import { type Editor, type Target, targetOf, useEditor } from '../../resource/use-editor.ts'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
-import { STARTS } from './connector-form.tsx'
-import type { Settings } from './settings-fields.tsx'
+import { schemasOf } from './connector-form.tsx'
 
 const PREVIEWED = 100
 const DEBOUNCE_MS = 300
-const TEXT_KEYS = ['payload_type', 'decode', 'each', 'where', 'topic', 'payload'] as const
+const TYPE = 'republish'
+
+/** The editor's fields, row by row. The connector's form has all of them. */
+const LAYOUT = [
+  ['settings.filter', 'settings.payload_type'],
+  ['settings.decode', 'settings.each'],
+  ['settings.where'],
+  ['settings.set'],
+  ['settings.topic', 'settings.payload'],
+  ['name', 'settings.start'],
+]
+const LABELS = {
+  'settings.payload_type': { title: 'Payload type' },
+  'settings.decode': { title: 'Decode with schema' },
+  'settings.each': { title: 'For each element of' },
+  'settings.set': { title: 'Fields', description: 'CEL expressions, for ${fields.NAME}.', examples: [{ f: 'payload.temp * 1.8 + 32' }] },
+  'settings.topic': { title: 'Output topic' },
+  'settings.payload': { title: 'Output payload' },
+}
 
 type PreviewedMessage = NonNullable<Preview['messages']>[number]
 
@@ -43,93 +61,82 @@ const RULE_COLUMNS: readonly Column<Connector>[] = [
 
 export function TransformsPage({ api, role, route: { query } }: PageProps) {
   const connectors = usePolled('connectors', 2_000, () => api.get<ListResponse<Connector>>('/connectors'))
-  const actions = useActionRunner(() => connectors.refresh())
-  const all = connectors.value?.data ?? []
-  const rules = all.filter(({ type }) => type === 'republish')
+  const types = usePolled('connector-types', 3_600_000, () => api.get<ListResponse<ConnectorType>>('/connector-types'))
+  const editor = useEditor({ api, role }, connectors.refresh)
+  const rules = connectors.value?.data.filter(({ type }) => type === TYPE) ?? []
   const existing = rules.find(({ name }) => name === query.get('name'))
-  const save = (name: string, settings: Settings): void =>
-    void actions.run(async () => {
-      if (existing === undefined)
-        await requireUnusedName<Connector>(api, `The connector '${name}'`, { path: '/connectors', matches: (one) => one.name === name })
-      await api.send('PUT', `/connectors/${segmentOf(name)}`, { settings })
-      location.hash = linkTo(['transforms'], new URLSearchParams({ name }))
-    }, `${name} was saved.`)
+  const type = types.value?.data.find((one) => one.type === TYPE)
+  const target = targetOf(editor, 'connectors', ['put'])
   return (
     <>
       <Title text="Transforms" note="Filter, decode and reshape messages into other topics">
         {existing !== undefined && <a href={linkTo(['transforms'])}>New transform</a>}
         <a href={linkTo(['connectors'])}>Pause or delete</a>
       </Title>
-      <Outcome of={actions} />
-      <Failure of={connectors.failure} />
+      <Outcome of={editor.actions} />
+      <Failure of={connectors.failure ?? types.failure} />
       {rules.length > 0 && <Table label="Transforms" entries={rules} keyOf={({ name }) => name} columns={RULE_COLUMNS} />}
-      {connectors.value && hasRole(role, 'admin') && <Editor key={existing?.name} api={api} existing={existing} onSave={save} />}
+      {connectors.value && type && target && (
+        <TransformEditor key={existing?.name} editor={editor} target={target} type={type} existing={existing} />
+      )}
       {connectors.value && !hasRole(role, 'admin') && rules.length === 0 && <p class="empty">There are no transforms.</p>}
     </>
   )
 }
 
-interface EditorProps {
-  readonly api: AdminApi
+interface TransformEditorProps {
+  readonly editor: Editor
+  readonly target: Target
+  readonly type: ConnectorType
   readonly existing: Connector | undefined
-  readonly onSave: (name: string, settings: Settings) => void
 }
 
-function Editor({ api, existing, onSave }: EditorProps) {
-  const saved: Settings = existing?.settings ?? {}
-  const [draft, setDraft] = useState<Settings | Error>(saved)
-  const text = (key: string): string => [saved[key] ?? []].flat().join(', ')
-  const submit = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
+function TransformEditor({ editor: { api, actions }, target, type, existing }: TransformEditorProps) {
+  const only = LAYOUT.flat().filter((id) => existing === undefined || id !== 'settings.start')
+  const draft = useDraft(api, target, {
+    item: existing,
+    preset: { settings: { type: TYPE } },
+    schemas: { ...schemasOf(type), ...LABELS },
+    only,
+  })
+  const [failure, setFailure] = useState<Error>()
+  useEffect(draft.open, [])
+  const save = async (event: TargetedSubmitEvent<HTMLFormElement>): Promise<void> => {
     event.preventDefault()
-    if (!(draft instanceof Error)) onSave(existing?.name ?? textIn(new FormData(event.currentTarget), 'name') ?? '', draft)
+    setFailure(undefined)
+    const name = String(draft.item['name'])
+    try {
+      await actions.send(draft.save(), `Transform ${name} was saved.`)
+      if (existing === undefined) location.hash = linkTo(['transforms'], new URLSearchParams({ name }))
+      else draft.open()
+    } catch (error) {
+      setFailure(error as Error)
+    }
   }
-  const lines = Object.entries(saved['set'] ?? {}).map(([name, expression]) => `${name} = ${String(expression).replace(/\n\s*/g, ' ')}`)
   return (
     <>
-      <form
-        class="panel fields"
-        onInput={({ currentTarget }) => setDraft(settingsIn(new FormData(currentTarget), saved))}
-        onSubmit={submit}
-      >
+      <form class="panel fields" onSubmit={(event) => void save(event)}>
         <h2>{existing?.name ?? 'New transform'}</h2>
-        <div class="question">
-          <Field name="filter" label="Topics" value={text('filter')} placeholder="raw/+" isRequired />
-          <Field name="decode" label="Decode with schema" value={text('decode')} placeholder="reading, reading:3 or auto" />
-          <Field name="each" label="For each element of" value={text('each')} placeholder="payload.samples" />
-          <PayloadTypeField name="payload_type" value={text('payload_type')} />
-        </div>
-        <Field name="where" label="Condition" value={text('where')} placeholder="payload.temp > 30" />
-        <TextAreaField name="set" label="Fields" rows={3} value={lines.join('\n')} note="One per line: f = payload.temp * 1.8 + 32" />
-        <div class="question">
-          <Field name="topic" label="Output topic" value={text('topic')} placeholder="alerts/${topic.1}" isRequired />
-          <Field name="payload" label="Output payload" value={text('payload')} placeholder="${fields}" />
-        </div>
-        <div class="question">
-          {existing === undefined && <Field name="name" label="Name" isRequired />}
-          {existing === undefined && <SelectField name="start" label="Start from" options={STARTS} />}
-          <button type="submit" class="main" disabled={draft instanceof Error}>
+        <DraftStatus draft={draft} />
+        {LAYOUT.map((ids) => (
+          <div key={ids[0]} class="field-row">
+            {ids
+              .flatMap((id) => draft.fields.filter((field) => field.id === id))
+              .map((field) => (
+                <DraftField key={field.id} draft={draft} field={field} />
+              ))}
+          </div>
+        ))}
+        <Failure of={failure} />
+        <div class="choices">
+          <button type="submit" class="main" disabled={!draft.isLoaded}>
             Save
           </button>
         </div>
       </form>
-      {draft instanceof Error ? <Failure of={draft} /> : <LivePreview api={api} name={existing?.name} settings={draft} />}
+      {draft.isLoaded && <LivePreview api={api} name={existing?.name} settings={draft.item['settings'] as Item} />}
     </>
   )
-}
-
-/** Keeps the saved settings that have no field. */
-function settingsIn(fields: FormData, saved: Settings): Settings | Error {
-  const lines = (textIn(fields, 'set') ?? '').split('\n').filter((line) => line.trim() !== '')
-  const pairs = lines.map((line) => /^\s*(\w+)\s*=(?!=)\s*(.*)$/s.exec(line)?.slice(1, 3))
-  if (pairs.includes(undefined)) return new Error(`Fields: expected NAME = EXPRESSION in "${lines[pairs.indexOf(undefined)]}".`)
-  return {
-    ...saved,
-    ...Object.fromEntries(TEXT_KEYS.map((key) => [key, textIn(fields, key)])),
-    ...(fields.has('start') && { start: fields.get('start') }),
-    type: 'republish',
-    filter: listIn(fields, 'filter'),
-    set: pairs.length === 0 ? undefined : Object.fromEntries(pairs as string[][]),
-  }
 }
 
 const PREVIEW_COLUMNS: readonly Column<PreviewedMessage & { readonly at: number }>[] = [
@@ -138,14 +145,14 @@ const PREVIEW_COLUMNS: readonly Column<PreviewedMessage & { readonly at: number 
 ]
 
 /** The previous result stays until the next one arrives, so that typing does not make the page jump. */
-function LivePreview({ api, name, settings }: { readonly api: AdminApi; readonly name: string | undefined; readonly settings: Settings }) {
+function LivePreview({ api, name, settings }: { readonly api: AdminApi; readonly name: string | undefined; readonly settings: Item }) {
   const [preview, setPreview] = useState<Preview>()
   const [failure, setFailure] = useState<Error>()
   const hasInput = settings['filter'] !== undefined
   useEffect(() => {
     let isCurrent = true
     const load = async (): Promise<void> => {
-      const body = { name, settings: { ...settings, topic: settings['topic'] ?? 'output/${topic}' }, last: PREVIEWED }
+      const body = { name, settings: { ...settings, topic: settings['topic'] || 'output/${topic}' }, last: PREVIEWED }
       const result = await api.apply<Preview>('POST', '/connector-preview', body).catch((error: Error) => error)
       if (!isCurrent) return
       setFailure(result instanceof Error ? result : undefined)
@@ -156,7 +163,7 @@ function LivePreview({ api, name, settings }: { readonly api: AdminApi; readonly
       isCurrent = false
       clearTimeout(timer)
     }
-  }, [JSON.stringify(settings)])
+  }, [stringifyExactly(settings)])
   if (!hasInput) return <p class="empty">Enter the topics to see the newest stored messages and their outputs.</p>
   const { messages = [], counts, hints = [] } = preview ?? {}
   return (

@@ -4,14 +4,13 @@
 import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import type { KafkaPartition, KafkaTopic, KafkaTopicSetting, PageResponse } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
-import { ConfirmedButton } from '../../component/confirmed-button.tsx'
-import { DialogForm, Field, TextAreaField } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { formatBytes, formatCount } from '../../component/format.ts'
 import { MissingNodes } from '../../component/missing-nodes.tsx'
 import { type Column, Table } from '../../component/table.tsx'
 import { Outcome, Tabs, Title, tabIn } from '../../component/title.tsx'
-import { type ActionRunner, useActionRunner } from '../../component/use-action-runner.ts'
+import { DeleteButton, ResourceForm } from '../../resource/resource-form.tsx'
+import { type Editor, useEditor } from '../../resource/use-editor.ts'
 import { PlacementLink } from '../cluster/placement.tsx'
 import { MessagesDownload } from '../message/downloads.tsx'
 import { MessageBrowser } from '../message/message-browser.tsx'
@@ -20,7 +19,7 @@ import { EXPLANATION_TAB, TopicExplanationTables } from '../message/topic-explan
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { KafkaGroupList } from './kafka-groups.tsx'
-import { isInMemory, SETTINGS_EXAMPLE, SETTINGS_NOTE, settingsIn, settingsText } from './settings-text.ts'
+import { CONFIGS, isInMemory } from './kafka-settings.tsx'
 
 const POLL_INTERVAL_MS = 5_000
 const TABS = [
@@ -64,7 +63,8 @@ const pathOf = (name: string): string => `/kafka/topics/${segmentOf(name)}`
 
 export function KafkaTopicPage({ api, role, route, name }: PageProps & { readonly name: string }) {
   const polled = usePolled(`kafka topic ${name}`, POLL_INTERVAL_MS, async () => (await api.find<KafkaTopic>(pathOf(name))) ?? null)
-  const actions = useActionRunner(() => polled.refresh())
+  const editor = useEditor({ api, role }, polled.refresh)
+  const { actions } = editor
   const topic = polled.value
   const isView = topic?.filter !== undefined
   // Searches, downloads and placement concern stored logs.
@@ -79,7 +79,7 @@ export function KafkaTopicPage({ api, role, route, name }: PageProps & { readonl
       <Title text={name} note={topic && noteOf(topic)}>
         {topic && isStored && api.tenant === undefined && <PlacementLink protocol="kafka" name={name} />}
         {topic && isStored && <MessagesDownload api={api} actions={actions} of={{ topic: topic.filter ?? name }} />}
-        {topic && !isView && hasRole(role, 'operator') && <Actions api={api} topic={topic} actions={actions} />}
+        {topic && !isView && hasRole(role, 'operator') && <Actions editor={editor} topic={topic} />}
       </Title>
       <Outcome of={actions} />
       <Failure of={polled.failure} />
@@ -108,49 +108,22 @@ interface TopicProps {
   readonly topic: KafkaTopic
 }
 
-function Actions({ api, topic, actions }: TopicProps & { readonly actions: ActionRunner }) {
-  const { name, partitions, settings } = topic
-  const alter = (fields: FormData): Promise<void> => {
-    const unset = Object.fromEntries(Object.keys(settings).map((setting) => [setting, null]))
-    return actions.send(api.send('PATCH', pathOf(name), { settings: { ...unset, ...settingsIn(fields) } }), 'The settings were saved.')
-  }
-  const grow = (fields: FormData): Promise<void> =>
-    actions.send(api.send('PATCH', pathOf(name), { partitions: Number(fields.get('partitions')) }), 'The partitions were added.')
-  return (
-    <>
-      <KafkaTestMessage api={api} actions={actions} topic={topic} />
-      <DialogForm text="Change settings" submitLabel="Change" onSend={alter}>
-        <TextAreaField
-          name="settings"
-          label="Settings"
-          rows={6}
-          value={settingsText(settings)}
-          note={SETTINGS_NOTE}
-          placeholder={SETTINGS_EXAMPLE}
-        />
-      </DialogForm>
-      <DialogForm text="Add partitions" submitLabel="Add" onSend={grow}>
-        <Field
-          name="partitions"
-          label="Total partitions"
-          type="number"
-          value={String(partitions + 1)}
-          note="This changes which partition each key maps to"
-          isRequired
-        />
-      </DialogForm>
-      <ConfirmedButton
-        text="Delete"
-        question={`Delete the topic ${name}?`}
-        explanation="All its messages and committed consumer offsets will be deleted."
-        api={api}
-        actions={actions}
-        change={['DELETE', pathOf(name)]}
-        notice="The topic was deleted."
-      />
-    </>
-  )
+const EDITED = {
+  settings: { ...CONFIGS.settings, description: 'Kafka topic configs, such as retention.ms. Remove a line to restore its default.' },
 }
+
+const Actions = ({ editor, topic }: { readonly editor: Editor; readonly topic: KafkaTopic }) => (
+  <>
+    <KafkaTestMessage api={editor.api} actions={editor.actions} topic={topic} />
+    <ResourceForm editor={editor} resource="kafka-topics" item={topic} hidden={['replicas']} required={['partitions']} schemas={EDITED} />
+    <DeleteButton
+      editor={editor}
+      resource="kafka-topics"
+      item={topic}
+      explanation="All its messages and committed consumer offsets will be deleted."
+    />
+  </>
+)
 
 function Partitions({ api, topic: { name, partitions, filter } }: TopicProps) {
   const path = `${pathOf(name)}/partitions`
@@ -167,7 +140,7 @@ function Partitions({ api, topic: { name, partitions, filter } }: TopicProps) {
 
 function Settings({ api, topic: { name, settings } }: TopicProps) {
   const path = `${pathOf(name)}/settings`
-  const { value, failure } = usePolled(`${path} ${settingsText(settings)}`, POLL_INTERVAL_MS, () =>
+  const { value, failure } = usePolled(`${path} ${JSON.stringify(settings)}`, POLL_INTERVAL_MS, () =>
     api.get<PageResponse<KafkaTopicSetting>>(path),
   )
   return (

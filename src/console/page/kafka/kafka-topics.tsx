@@ -3,15 +3,16 @@
 
 import type { KafkaTopic } from '../../api/types.ts'
 import { usePagedList } from '../../api/use-paged-list.ts'
-import { DialogForm, Field, TextAreaField, textIn } from '../../component/dialog-form.tsx'
 import { formatBytes, formatCount } from '../../component/format.ts'
 import { List } from '../../component/list.tsx'
 import { Search, searchTextOf } from '../../component/search.tsx'
 import type { Column } from '../../component/table.tsx'
-import { Title } from '../../component/title.tsx'
-import { hasRole, type PageProps } from '../page.ts'
+import { Outcome, Title } from '../../component/title.tsx'
+import { ResourceForm } from '../../resource/resource-form.tsx'
+import { useEditor } from '../../resource/use-editor.ts'
+import type { PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
-import { isInMemory, SETTINGS_EXAMPLE, SETTINGS_NOTE, settingsIn } from './settings-text.ts'
+import { CONFIGS, isInMemory } from './kafka-settings.tsx'
 
 const PATH = ['kafka-topics']
 const COLUMNS: readonly Column<KafkaTopic>[] = [
@@ -38,23 +39,20 @@ const COLUMNS: readonly Column<KafkaTopic>[] = [
 export function KafkaTopicsPage({ api, role, route: { query } }: PageProps) {
   const contains = searchTextOf(query, 'name', true)
   const page = usePagedList<KafkaTopic>(api, '/kafka/topics', { contains }, query)
-  const create = async (fields: FormData): Promise<void> => {
-    const partitions = textIn(fields, 'partitions')
-    const wanted = { name: textIn(fields, 'name'), ...(partitions && { partitions: Number(partitions) }), settings: settingsIn(fields) }
-    const { name } = await api.send<KafkaTopic>('POST', '/kafka/topics', wanted)
-    location.hash = linkTo([...PATH, name])
-  }
+  const editor = useEditor({ api, role }, page.refresh)
   return (
     <>
       <Title text="Kafka topics" note="Views show stored MQTT messages to Kafka clients">
-        {hasRole(role, 'operator') && (
-          <DialogForm text="Create a topic" submitLabel="Create" isPrimary onSend={create}>
-            <Field name="name" label="Name" placeholder="orders" isRequired />
-            <Field name="partitions" label="Partitions" type="number" note="Can be increased later, but not decreased" />
-            <TextAreaField name="settings" label="Settings" rows={3} note={SETTINGS_NOTE} placeholder={SETTINGS_EXAMPLE} />
-          </DialogForm>
-        )}
+        <ResourceForm<KafkaTopic>
+          editor={editor}
+          resource="kafka-topics"
+          text="Create a topic"
+          submitLabel="Create"
+          schemas={CONFIGS}
+          onSaved={({ name }) => location.assign(linkTo([...PATH, name]))}
+        />
       </Title>
+      <Outcome of={editor.actions} />
       <Search path={PATH} params={query} by={[['name', 'Name']]} />
       <List
         label="Kafka topics"

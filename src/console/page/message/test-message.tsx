@@ -5,9 +5,11 @@ import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
 import type { AmqpPublished, KafkaProduced, KafkaTopic } from '../../api/types.ts'
 import { DialogForm, Field, SelectField, TextAreaField, textIn } from '../../component/dialog-form.tsx'
 import type { ActionRunner } from '../../component/use-action-runner.ts'
-import { argumentsIn } from '../amqp/arguments.tsx'
+import type { Schema } from '../../docs/open-api.ts'
+import { parseTable } from '../../resource/field-text.ts'
 import { apiPath, type Resource } from '../amqp/vhost.tsx'
-import { settingsIn } from '../kafka/settings-text.ts'
+
+const headersIn = (fields: FormData, values: Schema): object => parseTable(String(fields.get('headers')), values)
 
 const ENCODINGS = [
   ['text', 'Text'],
@@ -31,7 +33,7 @@ export function AmqpTestMessage({
       ...content,
       routingKey: fields.get('routingKey') ?? undefined,
       contentType: textIn(fields, 'contentType'),
-      headers: argumentsIn(fields),
+      headers: headersIn(fields, {}),
     }
     const sent = api.apply<AmqpPublished>('POST', apiPath(section, to, '/messages'), body)
     // The dialog stays open, so that another routing key can be tried.
@@ -55,7 +57,7 @@ export function KafkaTestMessage({ api, actions, topic, text }: SenderProps & { 
       ...content,
       partition: Number(fields.get('partition')),
       key: fields.get('key') || undefined,
-      headers: Object.entries(settingsIn(fields)),
+      headers: Object.entries(headersIn(fields, { type: 'string' })),
     }
     const sent = api.apply<KafkaProduced>('POST', `/kafka/topics/${segmentOf(topic.name)}/messages`, body)
     return actions.send(sent, ({ partition, offset, deadLetter }) =>
@@ -85,7 +87,7 @@ const MessageDialog = ({ text = 'Send test message', onSend, children }: Message
     onSend={(fields) => onSend(fields, { payload: fields.get('payload'), payloadEncoding: fields.get('encoding') })}
   >
     {children}
-    <TextAreaField name="settings" label="Headers" rows={2} note="One name=value per line" />
+    <TextAreaField name="headers" label="Headers" rows={2} note="One name=value per line" />
     <TextAreaField name="payload" label="Payload" rows={4} note="Consumers receive it like any other message" />
     <SelectField name="encoding" label="Encoding" options={ENCODINGS} />
   </DialogForm>

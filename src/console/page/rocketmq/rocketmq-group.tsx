@@ -4,13 +4,14 @@
 import { segmentOf } from '../../api/admin-api.ts'
 import type { RocketmqGroup } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
-import { ConfirmedButton } from '../../component/confirmed-button.tsx'
-import { DialogForm, Field, SelectField, textIn } from '../../component/dialog-form.tsx'
+import { DialogForm, SelectField, textIn } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { formatCount, formatLag } from '../../component/format.ts'
 import { type Column, Table } from '../../component/table.tsx'
 import { Outcome, Title } from '../../component/title.tsx'
-import { useActionRunner } from '../../component/use-action-runner.ts'
+import type { Item } from '../../resource/declarations.ts'
+import { DeleteButton, ResourceForm } from '../../resource/resource-form.tsx'
+import { useEditor } from '../../resource/use-editor.ts'
 import { CountField, MoveStatus, startMove } from '../message/move-status.tsx'
 import { BacklogCharts } from '../overview/backlog-charts.tsx'
 import { hasRole, type PageProps } from '../page.ts'
@@ -38,13 +39,9 @@ const TARGETS = [
 export function RocketmqGroupPage({ api, role, route, name }: PageProps & { readonly name: string }) {
   const path = `/rocketmq/groups/${segmentOf(name)}`
   const polled = usePolled(`rocketmq group ${name}`, POLL_INTERVAL_MS, async () => (await api.find<RocketmqGroup>(path)) ?? null)
-  const actions = useActionRunner(() => polled.refresh())
+  const editor = useEditor({ api, role }, polled.refresh)
+  const { actions } = editor
   const group = polled.value
-  const save = (fields: FormData): Promise<void> =>
-    actions.send(
-      api.send('PATCH', path, { ...Object.fromEntries(fields), attemptsMax: Number(textIn(fields, 'attemptsMax')) }),
-      'The settings were saved.',
-    )
   const reset = (fields: FormData): Promise<void> =>
     actions.send(api.send('POST', `${path}/reset`, { topic: textIn(fields, 'topic'), to: textIn(fields, 'to') }), 'The group was reset.')
   return (
@@ -55,9 +52,15 @@ export function RocketmqGroupPage({ api, role, route, name }: PageProps & { read
       <Title text={name} note={group && noteOf(group)}>
         {group && hasRole(role, 'operator') && (
           <>
-            <DialogForm text="Settings" submitLabel="Save" onSend={save}>
-              <SettingsFields {...group.settings} />
-            </DialogForm>
+            <ResourceForm
+              editor={editor}
+              resource="rocketmq-groups"
+              item={group}
+              text="Settings"
+              required={Object.keys(group.settings)}
+              // An update has the settings at the top of its body.
+              prefill={(stored) => ({ name, ...(stored['settings'] as Item) })}
+            />
             <DialogForm text="Reset position" submitLabel="Reset" onSend={reset}>
               <SelectField name="topic" label="Topic" options={[['', 'All topics'], ...group.topics.map((one) => [one, one] as const)]} />
               <SelectField name="to" label="Reset to" options={TARGETS} />
@@ -66,14 +69,11 @@ export function RocketmqGroupPage({ api, role, route, name }: PageProps & { read
               <p>Delivers the dead letters of this group again, to this group only.</p>
               <CountField />
             </DialogForm>
-            <ConfirmedButton
-              text="Delete"
-              question={`Delete the group ${name}?`}
+            <DeleteButton
+              editor={editor}
+              resource="rocketmq-groups"
+              item={group}
               explanation="Its settings and progress will be deleted. Returning consumers start as a new group does."
-              api={api}
-              actions={actions}
-              change={['DELETE', path]}
-              notice="The group was deleted."
             />
           </>
         )}
@@ -103,21 +103,6 @@ export function RocketmqGroupPage({ api, role, route, name }: PageProps & { read
     </>
   )
 }
-
-const SettingsFields = ({ attemptsMax, retryDelay, retryDelayMax, consumeTimeout }: RocketmqGroup['settings']) => (
-  <>
-    <Field name="attemptsMax" label="Maximum attempts" type="number" value={String(attemptsMax)} isRequired />
-    <Field name="retryDelay" label="First retry delay" note="For push consumers; doubles with each attempt" value={retryDelay} isRequired />
-    <Field name="retryDelayMax" label="Longest retry delay" value={retryDelayMax} isRequired />
-    <Field
-      name="consumeTimeout"
-      label="Consume timeout"
-      note="How long a push consumer may hold a message"
-      value={consumeTimeout}
-      isRequired
-    />
-  </>
-)
 
 const noteOf = (group: RocketmqGroup): string =>
   `lag ${formatLag(group)}, dead letter after attempt ${group.settings.attemptsMax}, ${formatCount(group.deadLetters)} to redrive`

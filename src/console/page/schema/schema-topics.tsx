@@ -19,6 +19,8 @@ interface SchemaTopicsPanelProps {
   readonly actions: ActionRunner
 }
 
+const pathOf = (name: string): string => `/topic-settings/${segmentOf(name)}`
+
 export function SchemaTopicsPanel({ api, role, schema, topics, actions }: SchemaTopicsPanelProps) {
   // The key includes the bindings, so a change triggers a reload.
   const settings = usePolled(`schema-topics ${JSON.stringify(topics)}`, 10_000, () =>
@@ -30,15 +32,18 @@ export function SchemaTopicsPanel({ api, role, schema, topics, actions }: Schema
     const { data: current } = await api.get<ListResponse<TopicSettings>>('/topic-settings')
     const filter = textIn(fields, 'filter')
     const known = current.find((one) => one.settings['filter'] === filter)
-    const path = `/topic-settings/${segmentOf(known?.name ?? unusedName(schema, current))}`
+    const path = pathOf(known?.name ?? unusedName(schema, current))
+    const { condition } = known === undefined ? ({ condition: { 'if-none-match': '*' } } as const) : await api.read(path)
     const body = { settings: { filter, schema, on_invalid: fields.get('onInvalid') } }
-    return actions.send(api.send('PATCH', path, body), `Messages on ${filter} are now validated.`)
+    return actions.send(api.send('PATCH', path, body, condition), `Messages on ${filter} are now validated.`)
   }
-  /** Removes the binding but keeps the entry's other settings. */
-  const unbind = (one: TopicSettings): Change => {
-    const hasOthers = Object.keys(one.settings).some((key) => !['filter', 'inherit', 'schema', 'on_invalid'].includes(key))
-    const path = `/topic-settings/${segmentOf(one.name)}`
-    return hasOthers ? ['PATCH', path, { settings: { schema: null, on_invalid: null } }] : ['DELETE', path]
+  /** Removes the binding but keeps the entry's other settings, also those that were added since the list was loaded. */
+  const unbind = async ({ name }: TopicSettings): Promise<Change> => {
+    const { item, condition } = await api.read(pathOf(name))
+    const hasOthers = Object.keys(item['settings'] ?? {}).some((key) => !['filter', 'inherit', 'schema', 'on_invalid'].includes(key))
+    return hasOthers
+      ? ['PATCH', pathOf(name), { settings: { schema: null, on_invalid: null } }, condition]
+      : ['DELETE', pathOf(name), undefined, condition]
   }
   return (
     <section class="panel">
@@ -59,7 +64,7 @@ export function SchemaTopicsPanel({ api, role, schema, topics, actions }: Schema
                     explanation="Any payload will be accepted, unless other settings name a schema. The schema is kept."
                     api={api}
                     actions={actions}
-                    change={unbind(own)}
+                    change={() => unbind(own)}
                     notice={`Messages on ${one.filter} are no longer validated.`}
                   />
                 )}

@@ -9,7 +9,8 @@ import { DialogForm, SelectField } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { formatTime } from '../../component/format.ts'
 import { Outcome, Title } from '../../component/title.tsx'
-import { type ActionRunner, useActionRunner } from '../../component/use-action-runner.ts'
+import type { ActionRunner } from '../../component/use-action-runner.ts'
+import { useEditor } from '../../resource/use-editor.ts'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { COMPATIBILITIES, labelOf, prettyPrint, SCHEMA_TYPES } from './labels.ts'
@@ -20,7 +21,8 @@ import { SchemaTopicsPanel } from './schema-topics.tsx'
 export function SchemaPage({ api, role, name }: PageProps & { readonly name: string }) {
   const path = `/schemas/${segmentOf(name)}`
   const schema = usePolled(`schema ${name}`, 2_000, async () => (await api.find<SchemaDetail>(path)) ?? null)
-  const actions = useActionRunner(() => schema.refresh())
+  const editor = useEditor({ api, role }, schema.refresh)
+  const { actions } = editor
   const isAdmin = hasRole(role, 'admin')
   const { data: versions = [], meta } = schema.value ?? {}
   const [newest] = versions
@@ -35,7 +37,7 @@ export function SchemaPage({ api, role, name }: PageProps & { readonly name: str
         <a href={linkTo(['schemas'])}>Schemas</a>
       </p>
       <Title text={name} note={newest && labelOf(newest.type, SCHEMA_TYPES)}>
-        {isAdmin && newest && <SchemaForm key={newest.version} api={api} actions={actions} text="Add a version" latest={newest} />}
+        {newest && <SchemaForm editor={editor} latest={newest} />}
       </Title>
       <Outcome of={actions} />
       <Failure of={schema.failure} />

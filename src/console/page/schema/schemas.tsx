@@ -1,56 +1,43 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists payload schemas and the topics that use them.
-import { segmentOf } from '../../api/admin-api.ts'
 import type { ListResponse, SchemaSummary } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
-import { ConfirmedButton } from '../../component/confirmed-button.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { type Column, Table } from '../../component/table.tsx'
 import { Outcome, Title } from '../../component/title.tsx'
 import { SHOWN_MAX, TruncationNotice } from '../../component/truncation-notice.tsx'
-import { useActionRunner } from '../../component/use-action-runner.ts'
-import { hasRole, type PageProps } from '../page.ts'
+import { DeleteButton, ResourceForm } from '../../resource/resource-form.tsx'
+import { useEditor } from '../../resource/use-editor.ts'
+import type { PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { labelOf, ON_INVALID, SCHEMA_TYPES } from './labels.ts'
 import { SchemaForm } from './schema-form.tsx'
 
+const DELETION = {
+  explanation: 'No topic is validated by it. Consumers can still fetch its versions by id, until robustmq ctl schemas delete erases them.',
+  options: { keepIds: true },
+}
+
 export function SchemasPage({ api, role }: PageProps) {
   const schemas = usePolled('schemas', 5_000, () => api.get<ListResponse<SchemaSummary>>(`/schemas?limit=${SHOWN_MAX}`))
-  const actions = useActionRunner(() => schemas.refresh())
-  const isAdmin = hasRole(role, 'admin')
+  const editor = useEditor({ api, role }, schemas.refresh)
   const columns: readonly Column<SchemaSummary>[] = [
     { title: 'Schema', kind: 'text', render: nameText },
     { title: 'Versions', kind: 'text', isWide: true, render: ({ versions }) => versions.toReversed().join(', ') },
     { title: 'Topics', kind: 'text', render: topicsText },
-    ...(isAdmin
-      ? [
-          {
-            title: '',
-            render: ({ name, topics }: SchemaSummary) =>
-              topics.length === 0 && (
-                <div class="actions">
-                  <ConfirmedButton
-                    text="Delete"
-                    question={`Delete the schema ${name}?`}
-                    explanation="No topic is validated by it. Consumers can still fetch its versions by id, until robustmq ctl schemas delete erases them."
-                    api={api}
-                    actions={actions}
-                    change={['DELETE', `/schemas/${segmentOf(name)}?keepIds=true`]}
-                    notice={`${name} was deleted.`}
-                  />
-                </div>
-              ),
-          },
-        ]
-      : []),
+    {
+      title: '',
+      render: (schema) => schema.topics.length === 0 && <DeleteButton {...DELETION} editor={editor} resource="schemas" item={schema} />,
+    },
   ]
   const all = schemas.value?.data ?? []
   return (
     <>
       <Title text="Schemas" note="Validate message payloads">
-        {isAdmin && <SchemaForm api={api} actions={actions} text="Add a schema" />}
+        <ResourceForm editor={editor} resource="schema-registry" item={{}} text="Defaults" notice={() => 'The defaults were saved.'} />
+        <SchemaForm editor={editor} />
       </Title>
-      <Outcome of={actions} />
+      <Outcome of={editor.actions} />
       <Failure of={schemas.failure} />
       {all.length > 0 && (
         <Table

@@ -1,78 +1,45 @@
 // SPDX-License-Identifier: Apache-2.0
 // The Tenants page, and the page of one tenant with its settings, usage, suspension and deletion.
-import { queryOf, segmentOf } from '../../api/admin-api.ts'
+import { segmentOf } from '../../api/admin-api.ts'
 import type { Tenant } from '../../api/types.ts'
 import { usePagedList } from '../../api/use-paged-list.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { ConfirmedButton } from '../../component/confirmed-button.tsx'
-import { DialogForm, Field, TextAreaField, textIn } from '../../component/dialog-form.tsx'
 import { Failure } from '../../component/failure.tsx'
 import { formatTime } from '../../component/format.ts'
 import { List } from '../../component/list.tsx'
 import { PropertyList } from '../../component/property-list.tsx'
 import type { Column } from '../../component/table.tsx'
 import { Outcome, Title } from '../../component/title.tsx'
-import { useActionRunner } from '../../component/use-action-runner.ts'
-import { settingsIn } from '../kafka/settings-text.ts'
+import { ResourceForm } from '../../resource/resource-form.tsx'
+import { summaryOf } from '../../resource/resource-page.tsx'
+import { useEditor } from '../../resource/use-editor.ts'
 import { hasRole, type PageProps } from '../page.ts'
 import { linkTo } from '../route.ts'
 import { Usage } from './usage.tsx'
 
 const PATH = ['tenants']
+const PRIMARY = ['name', ...['connections', 'message_rate', 'byte_rate', 'stored_bytes'].map((key) => `settings.${key}`)]
 const STATE_CLASSES = { active: 'good', suspended: 'warn', deleting: 'bad' } as const
-
-const linesOf = ({ settings }: Tenant): readonly string[] => Object.entries(settings).map(([name, value]) => `${name}=${String(value)}`)
-
-function settingOf(name: string, text: string): unknown {
-  if (text === 'unlimited' || text === '') return null
-  if (name === 'connector_hosts' || name === 'archives') return text.split(',').map((item) => item.trim())
-  return /^\d+$/.test(text) ? Number(text) : text
-}
-
-const bodyOf = (fields: FormData) => ({
-  settings: Object.fromEntries(Object.entries(settingsIn(fields)).map(([name, text]) => [name, settingOf(name, text)])),
-})
-
-const SettingsField = ({ value = '' }: { readonly value?: string }) => (
-  <TextAreaField
-    name="settings"
-    label="Settings"
-    rows={8}
-    value={value}
-    placeholder={
-      'connections=5000\nbyte_rate=10MiB\nstored_bytes=50GiB\narchives=cold\narchived_bytes=1TiB\nconnector_hosts=db.acme.example,10.1.0.0/16'
-    }
-    note="Keys of a [[tenant]] table, one name=value per line. A quota that is left out is unlimited"
-  />
-)
 
 const State = ({ state }: Tenant) => <span class={`pill ${STATE_CLASSES[state]}`}>{state}</span>
 
 const COLUMNS: readonly Column<Tenant>[] = [
   { title: 'Tenant', render: ({ name, state }) => (state === 'deleting' ? name : <a href={linkTo([...PATH, name])}>{name}</a>) },
   { title: 'State', render: (tenant) => <State {...tenant} /> },
-  { title: 'Settings', kind: 'text', render: (tenant) => linesOf(tenant).join(', ') || 'unlimited' },
+  { title: 'Settings', kind: 'text', render: ({ settings }) => summaryOf(settings) || 'unlimited' },
   { title: 'Created', isWide: true, render: ({ createdAt }) => formatTime(createdAt) },
 ]
 
 export function TenantsPage({ api, role, route: { query } }: PageProps) {
   const page = usePagedList<Tenant>(api, '/tenants', {}, query)
-  const actions = useActionRunner(() => page.refresh())
-  const create = (fields: FormData): Promise<unknown> => {
-    const name = textIn(fields, 'name') ?? ''
-    return actions.send(api.send('POST', '/tenants', { name, ...bodyOf(fields) }), `${name} was saved.`)
-  }
+  const editor = useEditor({ api, role }, page.refresh)
   return (
     <>
       <Title text="Tenants" note="Each has its own users, data and quotas">
-        {hasRole(role, 'admin') && (
-          <DialogForm text="Create tenant" submitLabel="Create" isPrimary onSend={create}>
-            <Field name="name" label="Name" isRequired note="Lower-case letters, digits and “-”" />
-            <SettingsField />
-          </DialogForm>
-        )}
+        <ResourceForm editor={editor} resource="tenants" text="Create tenant" submitLabel="Create" primary={PRIMARY} />
       </Title>
-      <Outcome of={actions} />
+      <Outcome of={editor.actions} />
       <List
         label="Tenants"
         page={page}
@@ -89,13 +56,12 @@ export function TenantsPage({ api, role, route: { query } }: PageProps) {
 export function TenantPage({ api, role, name, selectTenant }: PageProps & { readonly name: string }) {
   const path = `/tenants/${segmentOf(name)}`
   const { value: tenant, failure, refresh } = usePolled(path, 5000, () => api.get<Tenant>(path))
-  const actions = useActionRunner(refresh)
-  const remove = async (fields: FormData): Promise<void> => {
-    await api.remove(path + queryOf({ confirm: textIn(fields, 'confirm') }))
+  const editor = useEditor({ api, role }, refresh)
+  const { actions } = editor
+  const leave = (): void => {
     location.hash = linkTo(PATH)
     if (api.tenant === name) selectTenant(undefined)
   }
-  const save = (fields: FormData): Promise<void> => actions.send(api.send('PUT', path, bodyOf(fields)), 'The settings were saved.')
   const open = (): void => {
     location.hash = linkTo([])
     selectTenant(name)
@@ -110,9 +76,7 @@ export function TenantPage({ api, role, name, selectTenant }: PageProps & { read
         )}
         {tenant && hasRole(role, 'admin') && (
           <>
-            <DialogForm text="Change settings" submitLabel="Save" onSend={save}>
-              <SettingsField value={linesOf(tenant).join('\n')} />
-            </DialogForm>
+            <ResourceForm editor={editor} resource="tenants" item={tenant} primary={PRIMARY} />
             {tenant.state === 'suspended' ? (
               <button type="button" onClick={() => void actions.run(() => api.remove(`${path}/suspend`), `${name} was resumed.`)}>
                 Resume
@@ -128,10 +92,18 @@ export function TenantPage({ api, role, name, selectTenant }: PageProps & { read
                 notice={`${name} was suspended.`}
               />
             )}
-            <DialogForm text="Delete tenant" submitLabel="Delete" onSend={remove}>
-              <p>This erases all messages, users, operators and settings of {name}, and cannot be undone.</p>
-              <Field name="confirm" label="Name of the tenant" isRequired />
-            </DialogForm>
+            <ResourceForm
+              editor={editor}
+              resource="tenants"
+              operation="delete"
+              item={tenant}
+              text="Delete tenant"
+              submitLabel="Delete"
+              header={<p>This erases all messages, users, operators and settings of {name}, and cannot be undone.</p>}
+              schemas={{ confirm: { title: 'Name of the tenant', description: '', minLength: 1 } }}
+              notice={() => `${name} is being deleted.`}
+              onSaved={leave}
+            />
           </>
         )}
       </Title>
@@ -139,19 +111,23 @@ export function TenantPage({ api, role, name, selectTenant }: PageProps & { read
       <Failure of={failure} />
       {tenant && (
         <>
-          <section class="panel">
-            <PropertyList
-              rows={[
-                ['Created', formatTime(tenant.createdAt)],
-                ['When storage is full', String(tenant.settings['on_full'] ?? 'reject')],
-                ['Archives', [tenant.settings['archives'] ?? []].flat().join(', ') || 'none'],
-                ['Connector hosts', [tenant.settings['connector_hosts'] ?? 'none'].flat().join(', ')],
-              ]}
-            />
-          </section>
+          <Facts tenant={tenant} />
           <Usage api={api} tenant={name} />
         </>
       )}
     </>
   )
 }
+
+const Facts = ({ tenant }: { readonly tenant: Tenant }) => (
+  <section class="panel">
+    <PropertyList
+      rows={[
+        ['Created', formatTime(tenant.createdAt)],
+        ['When storage is full', String(tenant.settings['on_full'] ?? 'reject')],
+        ['Archives', [tenant.settings['archives'] ?? []].flat().join(', ') || 'none'],
+        ['Connector hosts', [tenant.settings['connector_hosts'] ?? 'none'].flat().join(', ')],
+      ]}
+    />
+  </section>
+)

@@ -5,7 +5,7 @@ import type { ApiRoute } from '#contract/http/route'
 import { POLICIES } from '#contract/resource/policies'
 import type { ItemOf } from '#contract/resource/resource'
 import { argumentsToJson } from '../codec/typed-json.ts'
-import { type Policies, policyRowOf } from '../topology/policies.ts'
+import { checkPattern, type Policies, policyRowOf } from '../topology/policies.ts'
 import { StoredPolicy } from '../topology/policy-index.ts'
 import { hasEffect, isKnownKey } from '../topology/policy-keys.ts'
 import type { Policy, PolicyDeclaration } from '../topology/policy-model.ts'
@@ -68,7 +68,10 @@ export function policyRoutes(deps: AdminDeps): readonly ApiRoute[] {
     check: (item) => {
       const { kind } = policiesOf(item.operator)
       checkField('body.name', () => checkLabel('policy name', item.name))
-      return itemOf(new StoredPolicy(checkField('body', () => policyRowOf(kind, declarationOf(item), item.keepUnknownKeys === true))))
+      checkField('body.pattern', () => checkPattern(item.pattern))
+      return itemOf(
+        new StoredPolicy(checkField('body.definition', () => policyRowOf(kind, declarationOf(item), item.keepUnknownKeys === true))),
+      )
     },
     plan: (item) => checkField('body', () => planPolicy(deps, policiesOf(item.operator), declarationOf(item), item.keepUnknownKeys)),
     planDeletion: (policy) => planPolicyDeletion(deps, policiesOf(policy.kind === 'operatorPolicy'), policy),

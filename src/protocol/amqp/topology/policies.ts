@@ -99,10 +99,14 @@ export function policyRowOf(kind: PolicyKind, declaration: PolicyDeclaration, is
   checkLabel('policy name', name)
   if (!APPLY_TO.includes(applyTo)) throw refuse(`a policy applies to one of ${APPLY_TO.join(', ')}`)
   if (!Number.isFinite(priority)) throw refuse('the priority must be a number')
-  if (!isSupportedPattern(pattern)) throw refuse(`cannot use the pattern: ${PATTERN_RULE}`)
+  checkPattern(pattern)
   const table = tableFromTypedJson(declaration.definition)
   checkSize(table, `policy '${name}'`)
   validateDefinition(kind, table, isImported)
   const isDeadLetterKeyDenied = declaration.isDeadLetterKeyDenied || undefined
   return { kind, vhost, name, pattern, applyTo, priority, definition: storeTable(table), isDeadLetterKeyDenied }
+}
+
+export function checkPattern(pattern: string): void {
+  if (!isSupportedPattern(pattern)) throw new AmqpError('PRECONDITION_FAILED', `cannot use the pattern: ${PATTERN_RULE}`)
 }
