@@ -7,12 +7,11 @@ import { editDistance, nearest } from '#base/config/text/nearest'
 import {
   type ArchiveRestoreOptions,
   type CtlParseResult,
-  isClusterOperation,
+  loadAdminCli,
   longNames,
   type Option,
   option,
   ParsedArgs,
-  parseArchiveRestore,
   parseCtl,
   tokenize,
 } from '#cli'
@@ -78,7 +77,7 @@ export type Command =
   | { readonly kind: 'embedded' }
   | { readonly kind: 'hash-password'; readonly form: HashAlgorithm }
   | { readonly kind: 'misused'; readonly problem: string }
-  /** An admin API command, which parses its own arguments. */
+  /** A `ctl` command. After `parseCtlArguments`, one that uses the admin API and parses its own arguments. */
   | { readonly kind: 'shell'; readonly words: readonly string[] }
   | { readonly kind: 'message'; readonly verb: 'pub' | 'sub' | 'bench'; readonly words: readonly string[] }
   | { readonly kind: 'import'; readonly words: readonly string[] }
@@ -138,7 +137,7 @@ const RESTORE_OPTIONS: readonly Option[] = [
 ]
 
 export function parseArguments(argv: readonly string[]): Command {
-  if (argv[0] === 'ctl') return ctl(argv.slice(1))
+  if (argv[0] === 'ctl') return { kind: 'shell', words: argv.slice(1) }
   if (argv[0] === 'pub' || argv[0] === 'sub' || argv[0] === 'bench') return { kind: 'message', verb: argv[0], words: argv.slice(1) }
   if (argv[0] === 'import') return { kind: 'import', words: argv.slice(1) }
   if (argv[0] === 'restore') return restore(argv.slice(1))
@@ -170,7 +169,9 @@ function parseNodeArguments(args: ParsedArgs): Command {
   return { kind, file: args.text('config') ?? args.positionals[0], settings, ...(args.has('createSecret') && { createSecret: true }) }
 }
 
-function ctl(argv: readonly string[]): Command {
+/** Tells the `ctl` commands that need no admin API from the others. */
+export async function parseCtlArguments(argv: readonly string[]): Promise<Command> {
+  const { isClusterOperation, parseArchiveRestore } = await loadAdminCli()
   if (isClusterOperation(argv)) return parseCtl(argv)
   const order = parseArchiveRestore(argv)
   return order === undefined ? { kind: 'shell', words: argv } : { kind: 'archive-restore', ...order }

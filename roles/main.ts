@@ -16,19 +16,17 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Clock } from '#base/port/clock'
 import { BUILD, VERSION } from '#base/version'
-import {
-  type CtlCommand,
-  helpText,
-  loadImportCommand,
-  runAdminCommand,
-  runBenchCommand,
-  runMessageCommand,
-  type Shell,
-  wordsForContext,
-  wordsForLogin,
-} from '#cli'
+import { type CtlCommand, loadAdminCli, loadImportCommand, runBenchCommand, runMessageCommand, type Shell } from '#cli'
 import { applyMemoryVariables, createSecretFile, NodeFileReader, readProgramCommit, saveCodeCache } from '#runtime'
-import { type Command, type ConfigOptions, type HashAlgorithm, HELP, parseArguments, type StartOptions } from './arguments.ts'
+import {
+  type Command,
+  type ConfigOptions,
+  type HashAlgorithm,
+  HELP,
+  parseArguments,
+  parseCtlArguments,
+  type StartOptions,
+} from './arguments.ts'
 import { promptForPassword } from './command/password-prompt.ts'
 import { openShell } from './command/shell.ts'
 import { type ConfigResult, readConfig } from './configuration/configuration.ts'
@@ -37,7 +35,7 @@ import { CrashPath } from './crash-path.ts'
 import { HostLink } from './embed/host-link.ts'
 import { EXIT } from './exit.ts'
 
-const invocation = parseArguments(process.argv.slice(2))
+let invocation = parseArguments(process.argv.slice(2))
 const host = invocation.kind === 'embedded' ? HostLink.open() : undefined
 const crashPath = new CrashPath({
   say: printError,
@@ -49,9 +47,14 @@ const crashPath = new CrashPath({
 process.on('uncaughtException', crash)
 process.on('unhandledRejection', crash)
 process.on('exit', (code) => code === EXIT.clean && saveCommandCode(invocation))
-void main(invocation)
+void main()
 
-async function main(command: Command): Promise<void> {
+async function main(): Promise<void> {
+  if (invocation.kind === 'shell') invocation = await parseCtlArguments(invocation.words)
+  await execute(invocation)
+}
+
+async function execute(command: Command): Promise<void> {
   switch (command.kind) {
     case 'misused':
       printError(`${command.problem} (robustmq --help shows the options)`)
@@ -59,13 +62,13 @@ async function main(command: Command): Promise<void> {
     case 'ctl':
       return await flushAndExit((await runClusterCommand(command)) ? EXIT.clean : EXIT.failure)
     case 'shell':
-      return await flushAndExit(await runAdminCommand(command.words, shell()))
+      return await flushAndExit(await (await loadAdminCli()).runAdminCommand(command.words, shell()))
     case 'ctl-misused':
       printError(command.problem)
       process.stderr.write('See robustmq ctl cluster --help\n')
       return process.exit(EXIT.usage)
     case 'ctl-help':
-      process.stdout.write(helpText('cluster'))
+      process.stdout.write((await loadAdminCli()).helpText('cluster'))
       return process.exit(EXIT.clean)
     case 'help':
       process.stdout.write(HELP)
@@ -340,6 +343,7 @@ function shell(): Shell {
 
 async function runClusterCommand(command: CtlCommand): Promise<boolean> {
   const terminal = shell()
+  const { runAdminCommand, wordsForContext, wordsForLogin } = await loadAdminCli()
   const run = async (words: readonly string[]): Promise<boolean> => (await runAdminCommand(words, terminal)) === EXIT.clean
   try {
     const ofContext = await wordsForContext(command, terminal)

@@ -10,7 +10,7 @@ import { isPlatformError, PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Ports } from '#base/port/ports'
 import { LoginThrottle, obstacleToOverride, RefusalLog } from '#broker'
-import { commandLineOf } from '#cli'
+import { loadAdminCli } from '#cli'
 import type { ConfigPreviews } from '#contract/change/config-change'
 import { type AccessBarrier, passBarrier } from '#contract/client/cluster/access-barrier'
 import type { ClusterQueries } from '#contract/client/cluster/cluster-queries'
@@ -194,7 +194,7 @@ export function composeAdmin(
     identify: (...request) => access.identify(...request),
     watchCallers: (changed) => access.watch(changed),
     addressOf: (context) => relayedAddressOf(context) ?? addressOf((context.env as HttpBindings).incoming),
-    commandLineOf,
+    loadCommandLines: loadAdminCli,
     hasIngest: ingest !== undefined,
   }
   const served = withAccessBarrier([...operatorRoutes(access), ...ssoRoutes(sso, access.ssoSessions), ...allRoutes], barrier, tables)

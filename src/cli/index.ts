@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The public interface of the CLI layer.
-export { type ExitCode, runAdminCommand } from './admin/admin-command.ts'
-export { wordsForContext, wordsForLogin } from './admin/cluster-target.ts'
-export { type ArchiveRestoreOptions, isClusterOperation, parseArchiveRestore } from './admin/command-line.ts'
-export { commandLineOf, helpText } from './admin/help.ts'
+export type { ExitCode } from './admin/admin-command.ts'
+export type { ArchiveRestoreOptions } from './admin/command-line.ts'
 export type { ConfiguredNode, Shell } from './admin/shell.ts'
 export { runBenchCommand } from './bench/bench-command.ts'
 export type { BenchShell } from './bench/bench-shell.ts'
@@ -28,3 +26,6 @@ export { recordText } from './text/value-text.ts'
 
 /** Loaded on demand, so that a node does not carry the importers. */
 export const loadImportCommand = () => import('./import/import-command.ts')
+
+/** Loaded on demand, so that the other commands start without the schemas of the admin API. */
+export const loadAdminCli = () => import('./admin/admin-cli.ts')

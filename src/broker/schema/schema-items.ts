@@ -141,7 +141,7 @@ export class SchemaItems {
     const writes = [
       ...wanted.flatMap((version): Write | [] => {
         const stored = storedOf(version)
-        if (stored === undefined) return (verify) => registry.import(version, idFloor, verify)
+        if (stored === undefined) return (verify) => registry.importVersion(version, idFloor, verify)
         return stored.isDeleted && !version.isDeleted ? (verify) => registry.versions.change(stored, 'restore', verify) : []
       }),
       ...this.#removalsOf(leaving, 'delete'),

@@ -236,7 +236,7 @@ export class SchemaRegistry {
   }
 
   /** Stores an admissible version. A new id is above `idFloor`. `verify` sees the state that the write depends on, and may throw. */
-  async import(version: NewVersion, idFloor: number, verify: () => void): Promise<void> {
+  async importVersion(version: NewVersion, idFloor: number, verify: () => void): Promise<void> {
     const quota = version.isDeleted || this.#subjects.has(version.subject) ? undefined : this.#quota
     const reservation = await quota?.reserve('schemas')
     if (quota !== undefined && reservation?.count === 0) throw new PlatformError(ERROR_CODES.quotaExceeded, quota.refuse('schemas'))

@@ -33,7 +33,7 @@ const CONDITION = z.object({
 const FILE = z.string().meta({ format: 'binary' })
 
 interface DocumentOptions {
-  readonly commandLineOf?: (call: string) => string | undefined
+  readonly loadCommandLines?: () => Promise<{ commandLineOf(call: string): string | undefined }>
   readonly hasIngest?: boolean
 }
 
@@ -42,8 +42,9 @@ export async function apiDocument(
   routes: readonly ApiRoute[],
   basePath: string,
   share: LoopShare,
-  { commandLineOf = () => undefined, hasIngest = false }: DocumentOptions = {},
+  { loadCommandLines, hasIngest = false }: DocumentOptions = {},
 ) {
+  const cli = await loadCommandLines?.()
   const registry = new OpenAPIRegistry()
   registry.registerComponent('securitySchemes', 'token', {
     type: 'http',
@@ -56,7 +57,7 @@ export async function apiDocument(
     description: 'An API key: its name as user name, its secret as password.',
   })
   const configs = routes.map((route): RouteConfig => {
-    const commandLine = commandLineOf(`${route.method.toUpperCase()} ${route.path}`)
+    const commandLine = cli?.commandLineOf(`${route.method.toUpperCase()} ${route.path}`)
     return { ...pathOf(route, basePath), ...(commandLine !== undefined && { 'x-command-line': commandLine }) }
   })
   const head = { openapi: '3.1.0', info: { title: 'RobustMQ admin API', version: VERSION, description: DESCRIPTION } }

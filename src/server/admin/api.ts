@@ -37,8 +37,8 @@ export interface ApiOptions {
   readonly watchCallers: (changed: () => void) => () => void
   /** The client's IP address. */
   readonly addressOf: (context: Context) => string
-  /** The CLI equivalent of an operation such as 'GET /clients', for the OpenAPI document. */
-  readonly commandLineOf?: (call: string) => string | undefined
+  /** Gives the CLI equivalent of an operation such as 'GET /clients', for the OpenAPI document. */
+  readonly loadCommandLines?: () => Promise<{ commandLineOf(call: string): string | undefined }>
   /** Whether the OpenAPI document includes /ingest. */
   readonly hasIngest?: boolean
 }

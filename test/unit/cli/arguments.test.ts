@@ -2,7 +2,8 @@
 // The command line of `robustmq ctl`.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { type CtlCommand, helpText, parseCtl } from '#cli'
+import { type CtlCommand, parseCtl } from '#cli'
+import { helpText } from '../../../src/cli/admin/help.ts'
 
 const parse = (line: string) => parseCtl(line === '' ? [] : line.split(' '))
 const DEFAULTS: CtlCommand['options'] = {

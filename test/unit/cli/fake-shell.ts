@@ -3,8 +3,9 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { AdminRequest, HttpOutcome } from '#base/port/http'
-import { runAdminCommand, type Shell } from '#cli'
+import type { Shell } from '#cli'
 import { parseConfigText } from '../../../roles/configuration/configuration.ts'
+import { runAdminCommand } from '../../../src/cli/admin/admin-command.ts'
 import { WaitingClock } from './fake-cluster.ts'
 
 const NOW = '2026-01-31T10:00:00.000Z'

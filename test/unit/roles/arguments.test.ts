@@ -2,7 +2,7 @@
 // The command line.
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
-import { HELP, parseArguments } from '../../../roles/arguments.ts'
+import { HELP, parseArguments, parseCtlArguments } from '../../../roles/arguments.ts'
 
 const parse = (line: string) => parseArguments(line === '' ? [] : line.split(' '))
 
@@ -65,9 +65,9 @@ describe('arguments', () => {
     for (const [line, problem] of problems) assert.deepEqual(parse(line), { kind: 'misused', problem })
   })
 
-  it('arguments after ctl are passed to ctl', () => {
-    assert.equal(parse('ctl cluster status --json').kind, 'ctl')
-    assert.equal(parse('ctl --json cluster join').kind, 'ctl-misused')
+  it('arguments after ctl are passed to ctl', async () => {
+    assert.equal((await parseCtlArguments(['cluster', 'status', '--json'])).kind, 'ctl')
+    assert.equal((await parseCtlArguments(['--json', 'cluster', 'join'])).kind, 'ctl-misused')
     assert.deepEqual(parse('ctl clients list'), { kind: 'shell', words: ['clients', 'list'] })
     assert.deepEqual(parse('--config ctl'), { kind: 'run', file: 'ctl', settings: [] })
   })

@@ -92,7 +92,8 @@ class Cluster {
     const follower = { name: 'engine', start: async () => {}, stop: async () => {}, reload: (config: Config) => void seen.push(config) }
     const member = { node: new Node(this.clock, SILENT), settings, seen, loaded }
     this.#members.set(id, member)
-    const set = async (_: string, change: () => { storedBytes: number }) => this.storedQuotas.push(change().storedBytes / 2 ** 20)
+    const set = async (_: string, change: () => { settings: { storedBytes: number } }) =>
+      this.storedQuotas.push(change().settings.storedBytes / 2 ** 20)
     const tenants = new FileTenants(
       { clock: this.clock, crash: assert.fail },
       loaded.config,
