@@ -188,7 +188,7 @@ export class SchemaItems {
     return versions.map((version) => (verify) => this.#registry.versions.change(version, how, verify))
   }
 
-  /** Only the first write is guarded, because it changes the item for the others. */
+  /** Only the first write has the precondition, because it changes the item for the others. */
   async #run(
     writes: readonly Write[],
     name: string,

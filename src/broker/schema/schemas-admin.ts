@@ -8,13 +8,13 @@ import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { decodePayload, PAYLOAD_INPUT } from '#contract/http/payload-input'
 import { type ApiRoute, COUNT_PARAM, firstOf, plannedRoute, route, TIME, withField } from '#contract/http/route'
-import type { ItemPlan } from '#contract/resource/binding'
+import type { Binding, ItemPlan } from '#contract/resource/binding'
 import { etagOf } from '#contract/resource/item'
 import { asQuery } from '#contract/resource/operation-fields'
-import { notFound, requireCondition, resourceRoutes } from '#contract/resource/resource-routes'
+import { notFound, planChange, requireCondition, resourceRoutes } from '#contract/resource/resource-routes'
 import { COMPATIBILITY, SCHEMA_REGISTRY, SCHEMA_STANDING, SCHEMA_TEXT, SCHEMA_TYPE, SCHEMAS } from '#contract/resource/schemas'
 import type { SchemaGuards } from './schema-guards.ts'
-import { itemOf, SchemaItems } from './schema-items.ts'
+import { itemOf, SchemaItems, type StoredSubject } from './schema-items.ts'
 import type { SchemaRegistry, Subject } from './schema-registry.ts'
 import { ALL_SUBJECTS, type SchemaSettings, type SubjectSettings } from './schema-setting.ts'
 import type { SchemaVersion } from './schema-versions.ts'
@@ -47,23 +47,24 @@ export function schemaRoutes(registry: SchemaRegistry, guards: SchemaGuards, sha
     const [{ type, version }] = versions as readonly [SchemaVersion]
     return { name, type, version, versions: versions.map((one) => one.version), ...registry.settings.own(name), ...standingOf(subject) }
   }
+  const binding: Binding<typeof SCHEMAS, StoredSubject> = {
+    all: () => items.all(),
+    find: ({ name }) => items.find(name),
+    itemOf,
+    list: ({ limit }) =>
+      firstOf(
+        [...registry.subjects.values()].sort((a, b) => (a.name < b.name ? -1 : 1)),
+        limit,
+        summaryOf,
+      ),
+    check: (item, { current }) => items.check(item, current),
+    plan: (item, current, { file }) => items.plan(item, current, file),
+    planDeletion: (current, { options }) => items.planRemoval(current.name, current.versions, removalOf(options), current),
+    // A topic may be given one of the schemas next.
+    afterWrite: () => registry.compiled.update(),
+  }
   return [
-    ...resourceRoutes(SCHEMAS, {
-      all: () => items.all(),
-      find: ({ name }) => items.find(name),
-      itemOf,
-      list: ({ limit }) =>
-        firstOf(
-          [...registry.subjects.values()].sort((a, b) => (a.name < b.name ? -1 : 1)),
-          limit,
-          summaryOf,
-        ),
-      check: (item, { current }) => items.check(item, current),
-      plan: (item, current, { file }) => items.plan(item, current, file),
-      planDeletion: (current, { options }) => items.planRemoval(current.name, current.versions, removalOf(options), current),
-      // A topic may be given one of the schemas next.
-      afterWrite: () => registry.compiled.update(),
-    }),
+    ...resourceRoutes(SCHEMAS, binding),
     route(
       {
         ...BY_NAME,
@@ -79,7 +80,7 @@ export function schemaRoutes(registry: SchemaRegistry, guards: SchemaGuards, sha
         return { data: subject.versions.map((version) => ({ ...shownOf(version), schema: version.schema })), meta: standingOf(subject) }
       },
     ),
-    ...changeRoutes(registry, items),
+    ...changeRoutes(registry, items, binding),
     checkRoute(registry, share),
     ...registrySettingRoutes(registry.settings),
   ]
@@ -101,7 +102,11 @@ function registrySettingRoutes(settings: SchemaSettings): readonly ApiRoute[] {
   })
 }
 
-const changeRoutes = (registry: SchemaRegistry, items: SchemaItems): readonly ApiRoute[] => [
+const changeRoutes = (
+  registry: SchemaRegistry,
+  items: SchemaItems,
+  binding: Binding<typeof SCHEMAS, StoredSubject>,
+): readonly ApiRoute[] => [
   route(
     {
       ...BY_NAME,
@@ -131,12 +136,13 @@ const changeRoutes = (registry: SchemaRegistry, items: SchemaItems): readonly Ap
       summary: 'Set the compatibility rule for new versions of a schema',
       role: 'admin',
       body: z.strictObject({ compatibility: COMPATIBILITY }),
+      failures: [ERROR_CODES.notFound, ERROR_CODES.preconditionFailed],
       risk: 'none',
     },
-    async ({ params: { name }, body: { compatibility } }) => {
+    async ({ params: { name }, body, caller, condition }) => {
       subjectOf(registry, name)
       registry.demandWritable(name)
-      await registry.settings.compatibility.set(name, compatibility)
+      await (await planChange(SCHEMAS, binding, { operation: 'update', fields: { name, ...body }, caller, condition })).commit()
     },
   ),
   plannedRoute(

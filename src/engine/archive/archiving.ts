@@ -135,8 +135,8 @@ export class Archiving {
     this.#plans = new ArchivePlans(deps.topics)
     const isMemoryOnly = (name: string): boolean => {
       const log = parsePackName(name)?.log ?? 0
-      // An adopted pack names a log that is gone, and may be external.
-      return deps.logs.get(log) === undefined || isExternal(this.#context, log)
+      // An adopted pack names a log that is gone, and may be external. A queue reads its packs once, and has them for lack of disk.
+      return deps.logs.get(log) === undefined || isExternal(this.#context, log) || deps.logs.describe(log)?.holdsQueues === true
     }
     this.#packs = new PackReader({ clock, logger, metrics, disk: options.cacheDisk }, options.cacheBytes, isMemoryOnly)
     const isListed: IsListed = async (log, series, pack) => {

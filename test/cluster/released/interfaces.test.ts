@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Lists the public names of the latest release and of today's program in the same way, and requires that only the intended ones are gone.
 import assert from 'node:assert/strict'
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import type { Kind } from '#base/config/key'
@@ -13,7 +13,7 @@ import { fetchWithNames } from '../process-figures.ts'
 import { chooseListeners, listenerSettings, ProtocolTraffic } from '../protocol-traffic.ts'
 import { EXECUTABLE, ServerProcess } from '../server-process.ts'
 import { PREVIOUS_RELEASE } from './commits.ts'
-import { fieldsOf, type JsonSchema, type OpenApiDocument, operationsOf } from './open-api-names.ts'
+import { fieldsOf, type JsonSchema, type OpenApiDocument, operationsOf, outlineOf } from './open-api-names.ts'
 import { buildReleased } from './program.ts'
 
 type Names = readonly string[]
@@ -200,6 +200,13 @@ for (const isAlone of [true, false])
     await context.test('keeps the released routes, fields and connector settings', async (step) =>
       assertKept(step, await apiNames(released), await apiNames(today)),
     )
+    if (isAlone)
+      await context.test('has the API of the golden document, which UPDATE_GOLDEN=1 rewrites', async () => {
+        const outline = outlineOf(JSON.parse(await fetchText(today, '/api/openapi.json')) as OpenApiDocument)
+        const golden = fileOf(EXECUTABLE, 'test/cluster/released/open-api.txt')
+        if (process.env['UPDATE_GOLDEN'] === '1') writeFileSync(golden, outline)
+        assert.deepEqual(outline.split('\n'), readFileSync(golden, 'utf8').split('\n'))
+      })
     await context.test('keeps the released metrics and labels', async (step) => {
       const exposed = await exposedMetrics(released)
       await eventually(async () => assertKept(step, exposed, await exposedMetrics(today)), { intervalMs: 1000 })

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Detail page of a schema: topic bindings, payload validation and versions.
-import { useState } from 'preact/hooks'
-import { type AdminApi, segmentOf } from '../../api/admin-api.ts'
+import { useRef, useState } from 'preact/hooks'
+import { type AdminApi, type StoredItem, segmentOf } from '../../api/admin-api.ts'
 import type { SchemaDetail, SchemaVersion } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { ConfirmedButton } from '../../component/confirmed-button.tsx'
@@ -26,11 +26,17 @@ export function SchemaPage({ api, role, name }: PageProps & { readonly name: str
   const isAdmin = hasRole(role, 'admin')
   const { data: versions = [], meta } = schema.value ?? {}
   const [newest] = versions
-  const setCompatibility = (fields: FormData): Promise<unknown> =>
-    actions.send(
-      api.send('PUT', `${path}/compatibility`, { compatibility: fields.get('compatibility') }),
+  const opened = useRef<Promise<StoredItem | undefined> | undefined>(undefined)
+  const readOnOpening = (): void => {
+    opened.current = api.read(path).catch(() => undefined)
+  }
+  const setCompatibility = async (fields: FormData): Promise<unknown> => {
+    const body = { compatibility: fields.get('compatibility') }
+    return actions.send(
+      api.send('PUT', `${path}/compatibility`, body, (await opened.current)?.condition),
       'The compatibility level was saved.',
     )
+  }
   return (
     <>
       <p class="way">
@@ -55,7 +61,7 @@ export function SchemaPage({ api, role, name }: PageProps & { readonly name: str
               A payload must match at least one version. New versions {labelOf(meta.compatibility, COMPATIBILITIES)}.
             </span>
             {isAdmin && (
-              <DialogForm text="Change compatibility" submitLabel="Change" onSend={setCompatibility}>
+              <DialogForm text="Change compatibility" submitLabel="Change" onOpen={readOnOpening} onSend={setCompatibility}>
                 <SelectField name="compatibility" label="New versions" options={COMPATIBILITIES} value={meta.compatibility} />
               </DialogForm>
             )}

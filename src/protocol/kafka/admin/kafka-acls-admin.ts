@@ -5,17 +5,16 @@ import { inTurns } from '#base/async/turns'
 import { lowest } from '#base/collection/lowest'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
-import { type AclBinding, AclBindings, type BrokerServices } from '#broker'
-import type { Effect } from '#contract/change/effect'
+import type { AclBinding, BrokerServices } from '#broker'
 import { type ApiRoute, FLAG_PARAM, firstOf, invalidField, listOf, plannedRoute } from '#contract/http/route'
 import { ACL_ENUMS, ACL_FILTERS, KAFKA_ACLS, oneOf, TYPED_PRINCIPAL } from '#contract/resource/kafka-acls'
 import type { FiltersOf, ItemOf } from '#contract/resource/resource'
 import { resourceRoutes, shownSchemaOf } from '#contract/resource/resource-routes'
 import { ANY, MATCH, OPERATION, PATTERN_TYPE, PERMISSION, RESOURCE_TYPE } from '../codec/acl-codes.ts'
 import { KAFKA_ERROR } from '../codec/kafka-error.ts'
-import { creationEffects, deletionEffects, revocationEffects } from '../security/acl-effects.ts'
 import { aclOf, bindingOf, keyOf, matchesFilter, USER_PREFIX } from '../security/acl-mapping.ts'
-import { READ_DEADLINE_MS, updateTable } from '../security/cluster-admin.ts'
+import { planAcls } from '../security/acl-plan.ts'
+import { READ_DEADLINE_MS } from '../security/cluster-admin.ts'
 import { Refusal } from '../topic/refusal.ts'
 
 type Deps = Pick<BrokerServices, 'ports' | 'shared' | 'managedSecurity' | 'accessPreviews'>
@@ -42,8 +41,8 @@ const DELETION = z.object({ ...ACL_FILTERS, all: FLAG_PARAM.optional().describe(
 export function kafkaAclRoutes(deps: Deps): readonly ApiRoute[] {
   const table = deps.managedSecurity.bindings
   const afterWrite = () => deps.managedSecurity.applyEverywhere()
-  const planRequest = (added: readonly AclBinding[], deleted: readonly AclBinding[]) => {
-    const { effects, commit } = plan(deps, added, deleted)
+  const planRequest = async (added: readonly AclBinding[], deleted: readonly AclBinding[]) => {
+    const { effects, commit } = await plan(deps, added, deleted)
     const commitEverywhere = async () => {
       await commit().finally(afterWrite)
       return firstOf([...added, ...deleted], undefined, itemOf)
@@ -104,21 +103,18 @@ export function kafkaAclRoutes(deps: Deps): readonly ApiRoute[] {
   ]
 }
 
-/** An ACL has no settings that a concurrent write could lose, so the commit needs no precondition. */
-function plan(deps: Deps, added: readonly AclBinding[], deleted: readonly AclBinding[]) {
-  const problem = added.map(({ user }) => deps.shared.scopes.security.unmatchableUser(user)).find(Boolean)
-  if (problem !== undefined) throw invalidField('body.principal', problem)
-  const changesOf = (acls: readonly AclBinding[], permission: AclBinding['permission']) =>
-    acls
-      .filter((binding) => binding.permission === permission)
-      .map((binding) => ({ key: keyIn(binding), apply: () => (acls === added ? binding : undefined) }))
+async function plan(deps: Deps, added: readonly AclBinding[], deleted: readonly AclBinding[]) {
+  const changes = [
+    ...added.map((binding) => ({ binding, isDeletion: false })),
+    ...deleted.map((binding) => ({ binding, isDeletion: true })),
+  ]
+  const { refusal, effects, commit } = await planAcls(deps, changes)
+  if (refusal !== undefined) throw invalidField('body.principal', refusal.message)
   return {
-    effects: () => effectsOf(deps, added, deleted),
+    effects: () => effects(deps.accessPreviews),
     commit: async (): Promise<void> => {
-      // Many changes take several commits, between which every denial has to hold.
-      const changes = [changesOf(added, 'deny'), changesOf(added, 'allow'), changesOf(deleted, 'allow'), changesOf(deleted, 'deny')].flat()
-      const refusal = (await updateTable(deps.managedSecurity.bindings, changes)).find((outcome) => outcome !== undefined)
-      if (refusal !== undefined) throw errorOf(refusal)
+      const failure = (await commit()).find((outcome) => outcome !== undefined)
+      if (failure !== undefined) throw errorOf(failure)
     },
   }
 }
@@ -153,33 +149,12 @@ async function selectForDeletion(deps: Deps, query: z.output<typeof DELETION>): 
   return found
 }
 
-const keyIn = (binding: AclBinding): string => keyOf(aclOf(binding))
-
 const wireOf = ({ principal, ...item }: Item) => ({ ...aclOf({ ...item, user: '' }), principal })
 
 function checked(item: Item): AclBinding {
   const binding = bindingOf(wireOf(item))
   if (binding instanceof Refusal) throw invalidField('body', binding.message)
   return binding
-}
-
-async function effectsOf(deps: Deps, added: readonly AclBinding[], deleted: readonly AclBinding[]): Promise<readonly Effect[]> {
-  const { clock } = deps.ports
-  const { security } = deps.shared.scopes
-  const after = new Map(deps.managedSecurity.bindings.entries)
-  const missing = added.filter((binding) => !after.has(keyIn(binding)))
-  await inTurns(clock, missing, (binding) => void after.set(keyIn(binding), binding))
-  await inTurns(clock, deleted, (binding) => void after.delete(keyIn(binding)))
-  const effects = [...creationEffects(security, missing)]
-  if (deleted.length > 0) {
-    const bindings = new AclBindings()
-    await inTurns(clock, after.values(), (binding) => bindings.add(binding))
-    effects.push(
-      ...revocationEffects(deleted),
-      ...(await deletionEffects(clock, { allowsByDefault: security.allowsByDefault, bindings }, deleted)),
-    )
-  }
-  return [...effects, ...(await deps.accessPreviews.setBindings(after))]
 }
 
 function errorOf({ error, message }: Refusal): PlatformError {

@@ -13,8 +13,9 @@ import { authorizeCluster, orTimeout, Refusal } from '../topic/refusal.ts'
 import { errorOf } from '../topic/request/outcomes.ts'
 import { type Acl, type AclFilter, CREATE_ACLS, DELETE_ACLS, DESCRIBE_ACLS } from './acl-api.ts'
 import { deletionEffects } from './acl-effects.ts'
-import { aclOf, bindingOf, bindingsOfRules, keyOf, matchesFilter } from './acl-mapping.ts'
-import { invalid, READ_DEADLINE_MS, type TableChange, updateTable } from './cluster-admin.ts'
+import { aclOf, bindingOf, bindingsOfRules, matchesFilter } from './acl-mapping.ts'
+import { type AclChange, planAcls } from './acl-plan.ts'
+import { invalid, READ_DEADLINE_MS } from './cluster-admin.ts'
 
 export interface AclSources {
   readonly clock: Clock
@@ -68,7 +69,7 @@ const createAcls = (context: KafkaContext): Service =>
     if (refusal !== undefined) return { results: acls.map(() => errorOf(refusal)) }
     const changes = await mapInTurns(context.ports.clock, acls, (acl) => {
       const binding = bindingOf(acl)
-      return binding instanceof Refusal ? binding : { key: keyOf(acl), apply: () => binding }
+      return binding instanceof Refusal ? binding : { binding, isDeletion: false }
     })
     return { results: (await commit(context, caller, 'Kafka ACLs created', changes)).map(errorOf) }
   })
@@ -77,8 +78,8 @@ const deleteAcls = (context: KafkaContext, sources: AclSources): Service =>
   serve(DELETE_ACLS, async ({ filters }, { caller }) => {
     const found = authorizeCluster(caller, 'alter') ?? (await orTimeout(find(sources, filters)))
     if (found instanceof Refusal) return { results: filters.map(() => ({ ...errorOf(found), acls: [] })) }
-    const changes = await mapInTurns(sources.clock, found.flat(), ({ acl, isRule }) =>
-      isRule ? READ_ONLY : { key: keyOf(acl), apply: () => undefined },
+    const changes = await mapInTurns(sources.clock, found.flat(), ({ binding, isRule }) =>
+      isRule ? READ_ONLY : { binding, isDeletion: true },
     )
     const refusals = await commit(context, caller, 'Kafka ACLs deleted', changes)
     const deleted = found.flat().flatMap(({ binding }, at) => (refusals[at] === undefined ? binding : []))
@@ -106,13 +107,9 @@ async function find({ clock, rules, bindings }: AclSources, filters: readonly Ac
 }
 
 /** Resolves once every broker enforces the changes. */
-async function commit(
-  { managedSecurity, ports }: KafkaContext,
-  caller: Caller,
-  logLine: string,
-  changes: readonly (TableChange<AclBinding> | Refusal)[],
-) {
-  const outcomes = await updateTable(managedSecurity.bindings, changes)
+async function commit(context: KafkaContext, caller: Caller, logLine: string, changes: readonly (AclChange | Refusal)[]) {
+  const { managedSecurity, ports } = context
+  const outcomes = await (await planAcls(context, changes)).commit()
   const unconfirmed = await orTimeout(managedSecurity.applyEverywhere())
   const count = outcomes.filter((outcome) => outcome === undefined).length
   if (count > 0) ports.logger.log('info', logLine, { count, by: caller.userName, address: caller.address })
