@@ -28,6 +28,8 @@ const REMOVED: Names = [
   ...['kafka-topics', 'rocketmq-groups', 'tenants', 'vhosts'].map((noun) => `${noun} set`),
   ...['config get', 'connections kick', 'kafka-connections kick', 'connectors replay', 'links replay', 'kafka-topics produce'],
   ...['me password', 'schemas add', 'schemas compatibility', 'sessions end', 'tenants replace', 'cluster defaults'],
+  // An update without `settings` still changes none.
+  ...['connector \\S+\\.hops_max defaults to 1', 'patch \\S+/tenants/\\S+ request .* defaults to \\{\\}'],
   '.*\\.(heldUntil|suspendedUntil|exemption)',
   ...['meta_commands_total', 'meta_entries_total', 'meta_retained_messages'],
   ...['hits', 'misses'].flatMap((kind) => [`robustmq_engine_entry_${kind}`, `robustmq_raft_log_index_page_${kind}`]),
