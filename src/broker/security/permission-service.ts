@@ -179,5 +179,5 @@ export function checkGrant(user: string, patterns: Patterns): string {
   const userName = userNameOf(user)
   const reading = readUser({ userName, password: 'unused' })
   if (reading.kind === 'read') return userName
-  throw new RequestProblem(reading.problems.map(({ text }) => ({ field: 'user', message: text })))
+  throw new RequestProblem(reading.problems.map(({ text }) => ({ field: 'body.username', message: text })))
 }

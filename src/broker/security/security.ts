@@ -250,12 +250,12 @@ export class Security {
       const isBuiltIn = this.#sources.size > 0 && this.#users.find(userName) !== undefined
       const check = (): Promise<ChainVerdict> => this.#chainOf(order).check(credentials)
       const queuedCheck = (): Promise<ChainVerdict | Dropped> => this.#queued(`${lane} ${isBuiltIn}`, client, check, waitingMax)
-      const users = this.#users
+      const { version } = this
       let checked = await queuedCheck()
       // The user or its password may be newer than this process knows. Every refusal waits, so timing does not reveal which users exist.
       if (typeof checked !== 'string' && checked.kind === 'refused' && order.includes(BUILT_IN_USERS)) {
         await this.catchUpUser?.(userName)
-        if (this.#users !== users) checked = await queuedCheck()
+        if (this.version !== version) checked = await queuedCheck()
       }
       if (typeof checked === 'string') return this.#dropped(checked)
       const verdict = this.#revalidate(checked, admission)

@@ -14,9 +14,8 @@ export const KAFKA_QUOTAS = resource({
   key: {
     entity: z
       .string()
-      .describe(
-        'user=NAME, client-id=NAME, or both with a comma between. <default> stands for any name. Write "%" as %25, and "," as %2C.',
-      ),
+      .describe('user=NAME, client-id=NAME, or both with a comma between. <default> stands for any name. Write "%" as %25, and "," as %2C.')
+      .meta({ examples: ['user=ann'] }),
   },
   settings: {
     producerByteRate: RATE.describe('Bytes per second that the clients may produce on each broker.'),

@@ -10,10 +10,12 @@ import {
   type AuditDetails,
   type Caller,
   type Condition,
+  hasMember,
   listOf,
   type Plan,
   pageOf,
   plannedRoute,
+  RequestProblem,
   type RouteRequest,
   route,
 } from '../http/route.ts'
@@ -31,8 +33,25 @@ export function resourceRoutes<R extends Resource, Stored>(resource: R, binding:
   const bound = { resource, binding } as BoundResource
   const shown = shownSchemaOf(resource)
   return operationsOf(resource).map(
-    ([name, operation]): ResourceRoute => ({ ...routeOf(bound, name, operation, shown), origin: { ...bound, operation: name } }),
+    ([name, operation]): ResourceRoute => ({
+      ...withFieldPlaces(routeOf(bound, name, operation, shown)),
+      origin: { ...bound, operation: name },
+    }),
   )
+}
+
+/** A binding blames `body.FIELD`, wherever the operation takes that field. */
+function withFieldPlaces(route: ApiRoute): ApiRoute {
+  const placeOf = (field: string): string =>
+    field.replace(/^body\.(\w+)/, (asGiven, name) =>
+      hasMember(route.params, name) ? `path.${name}` : hasMember(route.query, name) ? `query.${name}` : asGiven,
+    )
+  const relocate = (error: unknown): never => {
+    throw error instanceof RequestProblem
+      ? new RequestProblem(error.fields.map(({ field, message }) => ({ field: placeOf(field), message })))
+      : error
+  }
+  return { ...route, handle: (request) => route.handle(request).catch(relocate) }
 }
 
 interface ResourceRoute extends ApiRoute {

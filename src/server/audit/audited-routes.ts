@@ -6,7 +6,7 @@ import { withTimeout } from '#base/async/deadline'
 import type { Clock } from '#base/port/clock'
 import { TENANT_NAME } from '#base/tenant-name'
 import { isJsonObject } from '#base/text/json'
-import { fromPathSegment, toPathSegment } from '#base/text/path-segment'
+import { escapeDots, fromPathSegment } from '#base/text/path-segment'
 import { type AuditInput, type AuditRecorder, actorOf, OUTCOME, outcomeOfError, settingsIn, withAuditEntry } from '#contract/client/audit'
 import { type ApiRoute, type AuditDetails, type AuditKind, type Caller, isDryRun, type RawRequest, routeName } from '#contract/http/route'
 
@@ -37,7 +37,7 @@ export function withAudit(routes: readonly ApiRoute[], clock: Clock, audit: Audi
   const readBefore = async ({ before, params: paramsOf }: AuditDetails, request: RawRequest): Promise<unknown> => {
     if (before === undefined) return undefined
     const given = decoded(request)
-    const params = mapTexts(paramsOf?.(given) ?? given.params, toPathSegment)
+    const params = mapTexts(paramsOf?.(given) ?? given.params, escapeDots)
     const read = async (path: string, more: Texts = {}): Promise<unknown> => {
       const reader = readers.get(path)
       const shared = Object.entries(request.query as Texts).filter(([name]) => reader?.query?.shape[name] !== undefined)

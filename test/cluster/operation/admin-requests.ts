@@ -21,7 +21,7 @@ interface Schema {
 }
 
 interface Parameter {
-  readonly in: 'path' | 'query'
+  readonly in: 'path' | 'query' | 'header'
   readonly name: string
   readonly required?: boolean
   readonly schema: Schema
@@ -71,7 +71,9 @@ export function operationsOf({ paths, components }: ApiDocument): readonly Opera
       path,
       role: /^Role: (\w+)/.exec(description)?.[1] ?? 'anyone',
       statuses: Object.keys(responses).map(Number),
-      parameters: parameters.map((parameter) => ({ ...parameter, schema: resolve(parameter.schema, components.schemas) })),
+      parameters: parameters
+        .filter((parameter) => parameter.in !== 'header')
+        .map((parameter) => ({ ...parameter, schema: resolve(parameter.schema, components.schemas) })),
       body: requestBody && resolve(requestBody.content['application/json']?.schema ?? {}, components.schemas),
     })),
   )

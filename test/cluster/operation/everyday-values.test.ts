@@ -48,7 +48,7 @@ it('sizes and durations are stored as they were typed, and apply after a restart
   const restarted = await ctlOf((await ServerProcess.start(options)).httpPort)
   assert.deepEqual(
     (await restarted.json<{ settings: object }[]>('topic-settings list')).map(({ settings }) => Object.values(settings).join(' ')),
-    ['a/# 1.2GB never', 'true b/# unlimited 1y 24h'],
+    ['a/# never 1.2GB', 'b/# true 1y unlimited 24h'],
   )
   assert.match(await restarted.done('topics explain a/1'), /36500d/)
   assert.match(await restarted.done('topics explain c/1'), /2MiB/)

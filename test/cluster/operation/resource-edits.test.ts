@@ -56,13 +56,13 @@ test('edits of a resource', async (context) => {
   })
 
   await context.test('the audit entry names the item, and shows its settings before and after', async () => {
-    for (const reason of ['noisy', 'stolen']) await ban({ value: 'meter-7', reason })
-    const entries = (await auditEntries(nodeOf(1))).filter(({ target }) => target === '/bans/client-id/meter-7')
+    for (const reason of ['noisy', 'stolen']) await ban({ value: 'meter 7', reason })
+    const entries = (await auditEntries(nodeOf(1))).filter(({ target }) => target === '/bans/client-id/meter 7')
     assert.deepEqual(
       entries.map(({ before, after }) => [before, after]),
       [
-        [{ reason: 'noisy' }, { kind: 'client-id', value: 'meter-7', reason: 'stolen' }],
-        [undefined, { kind: 'client-id', value: 'meter-7', reason: 'noisy' }],
+        [{ reason: 'noisy' }, { kind: 'client-id', value: 'meter 7', reason: 'stolen' }],
+        [undefined, { kind: 'client-id', value: 'meter 7', reason: 'noisy' }],
       ],
     )
   })

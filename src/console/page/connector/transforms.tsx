@@ -148,7 +148,7 @@ const PREVIEW_COLUMNS: readonly Column<PreviewedMessage & { readonly at: number 
 function LivePreview({ api, name, settings }: { readonly api: AdminApi; readonly name: string | undefined; readonly settings: Item }) {
   const [preview, setPreview] = useState<Preview>()
   const [failure, setFailure] = useState<Error>()
-  const hasInput = settings['filter'] !== undefined
+  const hasInput = (settings['filter'] ?? '') !== ''
   useEffect(() => {
     let isCurrent = true
     const load = async (): Promise<void> => {

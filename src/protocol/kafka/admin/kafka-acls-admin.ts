@@ -159,7 +159,7 @@ function checked(item: Item): AclBinding {
 
 function errorOf({ error, message }: Refusal): PlatformError {
   if (error === KAFKA_ERROR.requestTimedOut) return new PlatformError(ERROR_CODES.outcomeUnknown, message)
-  return new PlatformError(error === KAFKA_ERROR.policyViolation ? ERROR_CODES.conflict : ERROR_CODES.invalid, message)
+  return error === KAFKA_ERROR.policyViolation ? new PlatformError(ERROR_CODES.conflict, message) : invalidField('body', message)
 }
 
 const itemOf = ({ resourceType, name, patternType, user, host, operation, permission }: AclBinding): Item => ({

@@ -4,6 +4,7 @@ import { type ApiRoute, firstOf, invalidField } from '#contract/http/route'
 import type { Row } from '#contract/resource/binding'
 import { KAFKA_GROUP_SETTINGS } from '#contract/resource/kafka-group-settings'
 import { resourceRoutes } from '#contract/resource/resource-routes'
+import { Refusal } from '../topic/refusal.ts'
 import type { GroupOverrides, GroupSettings } from '../topic/setting/group-settings.ts'
 import { changesOf, conditionalCommit, sortedByName, throwIfRefused } from './refusals.ts'
 
@@ -35,6 +36,8 @@ export function kafkaGroupSettingsRoutes(groups: GroupSettings): readonly ApiRou
     itemOf,
     list: async ({ limit }) => firstOf(await all(), limit, itemOf),
     check: ({ group, settings }) => {
+      const ofName = groups.overridesAfter(group, {}, [])
+      if (ofName instanceof Refusal) throw invalidField('body.group', ofName.message)
       if (Object.keys(settings).length === 0) throw invalidField('body.settings', 'must not be empty')
       return itemOf([group, throwIfRefused(groups.overridesAfter(group, {}, changesOf(settings)))])
     },
