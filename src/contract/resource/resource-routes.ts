@@ -3,6 +3,7 @@
 import * as z from 'zod'
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
+import { maskSettings } from '#base/secret/mask-settings'
 import { isJsonObject } from '#base/text/json'
 import { EFFECTS } from '../http/preview.ts'
 import {
@@ -207,9 +208,11 @@ export function shownSchemaOf({ id, scope, key, settings, secrets = [], state }:
   return z.object({ ...mapShape(visible, withoutDefault), ...state }).meta({ id })
 }
 
-/** The audit target of an item is its path. */
-export const targetOf = ({ path, key }: Resource, fields: Fields): string =>
-  [path, ...Object.values(pick(fields, Object.keys(key))).filter((value) => typeof value === 'string')].join('/')
+/** The audit target of an item is its path. A name that looks like a URL with credentials is masked, as in the settings. */
+export function targetOf({ path, key }: Resource, fields: Fields): string {
+  const names = Object.keys(key)
+  return [path, ...Object.values(maskSettings(pick(fields, names), names) as Fields).filter((value) => typeof value === 'string')].join('/')
+}
 
 export const publicFieldsOf = (resource: Resource): readonly string[] =>
   itemFieldsOf(resource).filter((name) => !resource.secrets?.includes(name))

@@ -73,7 +73,7 @@ test('groups lose nothing through changes of storage, model and order, a move ba
   const returned = await joinShareGroup()
   await expectMessages(unread, () => returned.poll({ waitMsMax: 100 }))
   assert.match((await ctl(process, 'kafka-views', 'delete', 'plant')).stderr, /groups lose their offsets/)
-  await refused(ctl(process, 'kafka-topics', 'show', 'plant'), /no topic 'plant'/)
+  await refused(ctl(process, 'kafka-topics', 'show', 'plant'), /no Kafka topic 'plant'/)
 })
 
 test('a new view shows the messages of earlier settings, and all brokers number its partitions alike', async (context) => {

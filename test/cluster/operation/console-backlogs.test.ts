@@ -52,7 +52,7 @@ const STEPS: Readonly<Record<string, (page: Page, api: ConnectorApi) => Promise<
     const table = page.getByRole('table', { name: 'Largest backlogs' })
     const expected = BACKLOGS.map((row) => row.join(''))
     await table.getByRole('row').nth(BACKLOGS.length).waitFor()
-    await table.getByRole('row', { name: /^warehouse Connector about \d+$/ }).waitFor()
+    await table.getByRole('row', { name: /^warehouse Connector up to \d+$/ }).waitFor()
     const others = table.locator('tbody tr', { hasNotText: 'warehouse' })
     await eventually(async () => assert.deepEqual(await others.allTextContents(), expected))
     for (const [name, type, count] of BACKLOGS.slice(0, -1)) {

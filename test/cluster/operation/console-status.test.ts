@@ -233,7 +233,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
       page,
       'ranking',
       rows.nth(0).filter({ hasText: /^zuluMQTT session900$/ }),
-      rows.filter({ hasText: /^hookConnectorabout \d+$/ }),
+      rows.filter({ hasText: /^hookConnectorup to \d+$/ }),
     )
     assert.match(await ctl(api.port, 'backlogs', 'list', '--kind', 'session', '--limit', '1'), /^KIND.*\nsession +zulu .* 900 .*\n$/)
   },

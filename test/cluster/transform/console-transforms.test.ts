@@ -54,7 +54,7 @@ test('a transform is written against stored messages, and a message is followed 
   await screenshot(page, 'message-status')
 
   await openSection(page, 'Overview')
-  const backlog = page.getByRole('row', { name: 'site7 Site about 1' })
+  const backlog = page.getByRole('row', { name: 'site7 Site up to 1' })
   await backlog.waitFor()
   await checkLayout(page, 'site-backlog')
   await backlog.getByRole('link').click()

@@ -93,8 +93,8 @@ export function MessagesDownload({ api, actions, of }: MessagesDownloadProps) {
       </p>
       {'topic' in of && (
         <>
-          <Field name="from" label="From" placeholder="the earliest" note="Such as now-1h or 2026-01-31T09:30:00Z" />
-          <Field name="to" label="To" placeholder="the latest" />
+          <Field name="from" label="From (UTC)" placeholder="the earliest" note="Such as now-1h or 2026-01-31T09:30:00Z" />
+          <Field name="to" label="To (UTC)" placeholder="the latest" />
         </>
       )}
       {progress && (

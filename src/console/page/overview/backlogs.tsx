@@ -4,7 +4,7 @@ import { type AdminApi, queryOf } from '../../api/admin-api.ts'
 import type { Backlog, Backlogs } from '../../api/types.ts'
 import { usePolled } from '../../api/use-polled.ts'
 import { Failure } from '../../component/failure.tsx'
-import { formatLag, formatSince } from '../../component/format.ts'
+import { formatCount, formatLag, formatSince } from '../../component/format.ts'
 import { type Column, Table } from '../../component/table.tsx'
 import { resourceLink } from '../amqp/vhost.tsx'
 import { linkTo } from '../route.ts'
@@ -49,7 +49,11 @@ function rowOfBacklog({ kind, name, vhost, messages, isEstimate, measuredAt }: B
     name: vhost === undefined || vhost === '/' ? name : `${name} (${vhost})`,
     link: vhost === undefined ? linkOf(kind, section, name) : resourceLink('queues', { vhost, name }),
     type,
-    count: formatLag({ lag: messages, isLagEstimated: isEstimate }) + age,
+    // The lag of a connector or site includes the other topics of its logs.
+    count:
+      (kind === 'connector' || kind === 'site'
+        ? `up to ${formatCount(messages)}`
+        : formatLag({ lag: messages, isLagEstimated: isEstimate })) + age,
   }
 }
 
