@@ -4,13 +4,16 @@ import { seededHash } from '#base/binary/seeded-hash'
 import { stringifyValue } from '#base/value/json'
 import type { Fields, Resource } from './resource.ts'
 
-export const keyFieldsOf = ({ scope, key }: Resource): readonly string[] => Object.keys({ ...scope, ...key })
+export const keyFieldsOf = ({ scope = {}, key }: Resource): readonly string[] => Object.keys(scope).concat(Object.keys(key))
 
-export const itemFieldsOf = ({ scope, key, settings }: Resource): readonly string[] => Object.keys({ ...scope, ...key, ...settings })
+export const itemFieldsOf = (resource: Resource): readonly string[] => keyFieldsOf(resource).concat(Object.keys(resource.settings))
 
 /** The defined members among `names`, in that order. */
-export const pick = (fields: Fields, names: readonly string[]): Fields =>
-  Object.fromEntries(names.flatMap((name) => (fields[name] === undefined ? [] : [[name, fields[name]]])))
+export function pick(fields: Fields, names: readonly string[]): Fields {
+  const picked: Record<string, unknown> = {}
+  for (const name of names) if (fields[name] !== undefined) picked[name] = fields[name]
+  return picked
+}
 
 export const withoutSecrets = (resource: Resource, item: Fields): Fields =>
   pick(

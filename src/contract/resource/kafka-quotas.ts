@@ -4,6 +4,8 @@ import * as z from 'zod'
 import { resource } from './resource.ts'
 
 const RATE = z.number().positive().optional()
+/** Kafka allows any 64-bit integer, and `z.int()` only 53 bits. */
+const BYTE_RATE = z.number().positive().refine(Number.isInteger, 'expected a whole number').optional()
 
 export const KAFKA_QUOTAS = resource({
   name: 'kafka-quotas',
@@ -18,8 +20,8 @@ export const KAFKA_QUOTAS = resource({
       .meta({ examples: ['user=ann'] }),
   },
   settings: {
-    producerByteRate: RATE.describe('Bytes per second that the clients may produce on each broker.'),
-    consumerByteRate: RATE.describe('Bytes per second that the clients may fetch from each broker.'),
+    producerByteRate: BYTE_RATE.describe('Bytes per second that the clients may produce on each broker.'),
+    consumerByteRate: BYTE_RATE.describe('Bytes per second that the clients may fetch from each broker.'),
     requestPercentage: RATE.describe("Percentage of a broker's time that their requests may take."),
     controllerMutationRate: RATE.describe('Partitions per second that the clients may create or delete.'),
   },

@@ -247,7 +247,7 @@ function mistakes(schema: Schema, random: Seeded, at: readonly string[] = []): r
   }
   if (schema.minimum !== undefined) found.push(wrong('too little', schema.minimum - 1))
   if (schema.maximum !== undefined) found.push(wrong('too much', schema.maximum + 1))
-  if (types.includes('number') && schema.anyOf === undefined && !types.includes('object')) found.push(wrong('a fraction', 0.5))
+  if ([schema.type].flat().includes('integer')) found.push(wrong('a fraction', 0.5))
   if (types.includes('array') && types.includes('object')) found.push({ at, value: NESTED, isWrong: false, what: 'deep nesting' })
   if (schema.items !== undefined) found.push(...mistakes(schema.items, random, [...at, '0']))
   if (schema.additionalProperties === false) found.push({ ...wrong('something unknown', 1), at: [...at, 'noSuchField'] })

@@ -47,6 +47,7 @@ export function kafkaImportRoute(
       path: '/kafka/import',
       tag: KAFKA_TAG,
       summary: 'Produce exported records',
+      body: IMPORT_ROUTE.body.meta({ ...IMPORT_ROUTE.body.meta(), examples: [{ kafkaTopic: 'orders', payload: 'hello' }] }),
       query: z.object({
         topic: z.string().optional().describe('Replaces the `kafkaTopic` of each line.'),
         overwrite: OVERWRITE,
