@@ -46,6 +46,7 @@ export function composeConnectors(ports: Ports, config: Config, services: NodeSe
   const { meta, engine, broker, nodes, searches } = services
   const { router } = broker.shared.messaging
   const host: ConnectorHost = {
+    compatibility: meta.compatibility,
     store: engine,
     retained: { reader: (filter) => meta.retainedReader(filter), upTo: (log, position) => engine.retainedUpTo(log, position) },
     kv: meta.kv,

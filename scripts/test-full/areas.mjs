@@ -12,6 +12,7 @@ const ROCKETMQ_CLIENT = { 'rocketmq-client-nodejs': '1.0.8' }
 const INSTALLATION = [...CLIENTS, 'amqp-tools', 'iproute2', 'socat', 'systemd', 'redis-server']
 const GUIDE_TOOLS = ['amqp-tools', 'curl', 'iproute2']
 const EXAMPLE_CLIENTS = ['golang-go', 'golang-github-rabbitmq-amqp091-go-dev', 'default-jdk-headless', 'librabbitmq-client-java']
+const DUCKDB = { duckdb: 'duckdb-cli=1.5 pyarrow' }
 export const JAVA = ['default-jdk-headless', 'maven']
 const DATABASES = ['postgresql', 'mariadb-server', 'redis-server']
 
@@ -82,7 +83,7 @@ export const FULL_AREAS = {
   },
   connectors: {
     debian: [...CLIENTS, ...DATABASES, 'pgbouncer', 'slapd', 'rabbitmq-server', 'influxdb', 'victoria-metrics', 'clickhouse-server'],
-    conda: { mongod: 'mongodb', weed: 'seaweedfs', opensearch: 'opensearch' },
+    conda: { mongod: 'mongodb', weed: 'seaweedfs', opensearch: 'opensearch', ...DUCKDB },
     units: files('connectors'),
   },
   transform: {
@@ -119,7 +120,7 @@ export const FULL_AREAS = {
   },
   backups: { debian: [...CLIENTS, 'amqp-tools', 'iproute2'], conda: { weed: 'seaweedfs' }, units: files('backups') },
   operation: { debian: [...CLIENTS, 'chromium', 'postgresql', 'haproxy'], npm: ROCKETMQ_CLIENT, units: files('operation') },
-  guide: { debian: [...CLIENTS, ...GUIDE_TOOLS, ...EXAMPLE_CLIENTS], npm: ROCKETMQ_CLIENT, units: files('guide') },
+  guide: { debian: [...CLIENTS, ...GUIDE_TOOLS, ...EXAMPLE_CLIENTS], conda: DUCKDB, npm: ROCKETMQ_CLIENT, units: files('guide') },
   packaging: { debian: INSTALLATION, npm: ROCKETMQ_CLIENT, units: files('packaging') },
   arm64: {
     debian: ['g++-aarch64-linux-gnu', 'binutils', 'qemu-user'],

@@ -68,6 +68,20 @@ export function withMessage(candidates: Candidates<CompiledSchema>): Candidates<
   return framed ?? (all[0] as string | undefined) ?? { framed, plain }
 }
 
+/** Compiles what `select` has returned, and narrows it to its message. A string says why it is unusable. */
+export async function compileCandidates(
+  catalog: SchemaCatalog,
+  selected: Candidates<SchemaRef>,
+): Promise<Candidates<CompiledSchema> | string> {
+  const plain: CompiledSchema[] = []
+  for (const version of selected.framed === undefined ? selected.plain : [...selected.plain, selected.framed]) {
+    const compiled = catalog.compiled(version) ?? (await catalog.compile(version))
+    if (typeof compiled === 'string') return compiled
+    plain.push(compiled)
+  }
+  return withMessage({ framed: selected.framed && plain.pop(), plain, message: selected.message })
+}
+
 /** Takes the result of `withMessage`. Without candidates, the payload must be JSON. */
 export function decodePayload(bytes: Buffer, { framed, plain }: Candidates<CompiledSchema>): Decoded {
   if (framed === undefined && plain.length === 0) return parseSchemaless(bytes)

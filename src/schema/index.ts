@@ -2,6 +2,7 @@
 export { canonicalJson } from './canonical-json.ts'
 export {
   type Candidates,
+  compileCandidates,
   decodePayload,
   FRAME_BYTES,
   frameIdOf,
@@ -12,6 +13,7 @@ export {
 } from './decode.ts'
 export { birthFiltersOf, birthTopicOf } from './format/sparkplug-births.ts'
 export { definitionsOf } from './format/sparkplug-definitions.ts'
+export { MEMBER_TYPES, type MemberType } from './members.ts'
 export { type Decoded, Payload, type PayloadError, type PayloadErrorReason, payloadError } from './payload.ts'
 export { isPayloadFormat, loadFormat, type PayloadFormat } from './payload-formats.ts'
 export { isDescriptor } from './protobuf/descriptor.ts'

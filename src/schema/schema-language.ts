@@ -2,6 +2,7 @@
 // The interface of schema languages: JSON Schema, Avro and Protobuf. Each has its own folder and an entry in `schema-languages.ts`.
 import { parseValue } from '#base/value/json'
 import type { Value } from '#base/value/value'
+import type { Members } from './members.ts'
 import type { Payload, PayloadError } from './payload.ts'
 import type { WorkBudget } from './work-budget.ts'
 
@@ -19,6 +20,8 @@ export interface CompiledSchema extends PayloadSchema {
   readonly framed?: PayloadSchema
   /** Protobuf: reads the named message instead of the first. A string says why it cannot. */
   message?(name: string): CompiledSchema | string
+  /** Those of the values that `decode` returns. Empty unless they are objects. */
+  members(): Members
 }
 
 export interface ComparisonRules {

@@ -69,6 +69,7 @@ export const FEATURES = {
     text: 'The Kafka topic config `robustmq.storage`, which keeps a topic [in memory](../protocols/kafka-memory-topics.md)',
   },
   resourceFiles: { since: 13, text: '[`ctl apply`](../guide/git.md), which records the items that it may prune' },
+  tableFormat: { since: 13, text: 'A connector that writes a [typed table](../data/tables.md)' },
   unreadSetting: { since: 13, text: '`unread` in stored topic settings and in runtime overrides' },
 } as const satisfies Readonly<Record<string, Change>>
 

@@ -27,6 +27,7 @@ import {
   mirrorSpecOf,
   readDefinition,
   secretsOf,
+  writesTable,
 } from '../definition/definition.ts'
 import { keepSecrets, withoutSecrets } from '../definition/secrets.ts'
 import { type ConnectorEntry, maskedKeysOf } from '../run/connector-entries.ts'
@@ -50,6 +51,7 @@ export interface ConnectorEditorDeps {
 }
 
 const CONNECTORS_MAX = 1000
+const LOCAL_TABLE = 'each node has its own directory: after a failover, two of them can have the same batch. On S3, each row appears once'
 
 export const itemOf = ({ name, isPaused, table }: Content & { readonly name: string }): Item => ({
   name,
@@ -111,6 +113,7 @@ export class ConnectorEditor {
     const isEdited = !isSameTable(table, current?.table)
     const definition = await readDefinition(name, table, connectors.secrets, new LoopShare(this.#clock))
     if (isMirror(definition)) this.#deps.mirrors().requireAvailable()
+    if (writesTable(definition)) connectors.requireTables()
     // Tools that apply an existing definition again keep working.
     if (isEdited) await refuseDefects(definition, this.#deps.schemas)
     await connectors.checkHosts(table)
@@ -152,6 +155,8 @@ export class ConnectorEditor {
   async #effectsOf(definition: Definition, table: ConnectorTable, current: NamedConnector | undefined, isDryRun: boolean) {
     const { name } = definition
     const notices = topicHints(definition, [table], this.#deps.publishAdviceOf).map((message): Effect => ({ kind: 'notice', message }))
+    if (writesTable(definition) && definition.source === undefined && definition.sink?.writesFiles === true && this.#connectors.failsOver)
+      notices.push({ kind: 'notice', message: LOCAL_TABLE })
     // Only a dry run waits for a mirror's source.
     if (isDryRun && isMirror(definition))
       for (const effect of await this.#deps.mirrors().inspect(mirrorSpecOf(definition)))

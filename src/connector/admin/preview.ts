@@ -13,10 +13,11 @@ import { jsonOf } from '#contract/record/payload'
 import type { RecordAuthor } from '#contract/record/record-author'
 import type { SchemaCatalog } from '#schema'
 import type { Searches } from '#search'
-import { type Definition, isMirror } from '../definition/definition.ts'
-import { decodeRecord, outputsOf, viewOf } from '../definition/transform.ts'
+import { type Definition, isMirror, writesTable } from '../definition/definition.ts'
+import { decodeRecord, outputsOf, schemasOf, viewOf } from '../definition/transform.ts'
 import { RecordError } from '../sink/record-error.ts'
 import type { SinkRecord } from '../sink/sink.ts'
+import type { RecordSchemas } from '../sink/table-journal.ts'
 import { isDeletion } from '../sink/template-bytes.ts'
 import { guessHint } from './rule-hints.ts'
 
@@ -113,7 +114,10 @@ async function decodedOf(
   return decoded?.value
 }
 
-async function resultsOf(definition: Definition, record: SinkRecord, decoded: Value | undefined, { share, warn }: PreviewDeps) {
+async function resultsOf(definition: Definition, record: SinkRecord, decoded: Value | undefined, deps: PreviewDeps) {
+  const { share, warn } = deps
+  const found = writesTable(definition) ? await schemasOf(deps.schemas, definition, record) : undefined
+  if (typeof found === 'string') throw new RecordError(found)
   const isGuessed = definition.payloadType === undefined
   const onWhereError = (reason: string): void => {
     if (isGuessed) warn(`${reason}; such a message is filtered out, and with payload_type it is a dead letter`)
@@ -122,9 +126,10 @@ async function resultsOf(definition: Definition, record: SinkRecord, decoded: Va
   for (const output of await outputsOf(definition, record, { decoded, share, onWhereError })) {
     await share.enter()
     const view = viewOf(record, output)
-    const result = resultOf(definition, view)
+    const result = resultOf(definition, view, found)
     const isJson = decoded !== undefined || output.index !== undefined || isValueObject(view.json) || Array.isArray(view.json)
-    if (isGuessed && results.length === 0 && differsWithType(definition, view, isJson, result)) warn(guessHint('the output'))
+    if (isGuessed && results.length === 0 && found === undefined && differsWithType(definition, view, isJson, result))
+      warn(guessHint('the output'))
     results.push(results.length < OUTPUTS_SHOWN_MAX ? result : undefined)
   }
   return results
@@ -160,9 +165,9 @@ const noPreview = (): PlatformError =>
   )
 
 /** What the target would be sent, or what would be published here. */
-function resultOf(definition: Definition, record: SinkRecord): unknown {
+function resultOf(definition: Definition, record: SinkRecord, found?: RecordSchemas): unknown {
   if (isMirror(definition)) throw noPreview()
-  if (definition.source === undefined) return (definition.sink ?? definition.twoWay).preview(definition.settings, record)
+  if (definition.source === undefined) return (definition.sink ?? definition.twoWay).preview(definition.settings, record, found?.schemas)
   const { topic, payload, qos, retain } = definition.source.publishedAs(definition.settings, record, '')
   return { topic, payload: payload.toString(), qos, retain }
 }

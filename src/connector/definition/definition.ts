@@ -133,6 +133,7 @@ export interface MirrorDefinition extends CommonDefinition {
 export interface SinkDefinition extends CommonDefinition {
   readonly source?: undefined
   readonly sink: SinkType
+  readonly writesTable?: boolean
   /** The ordering key; undefined orders by topic. */
   readonly key: Template | undefined
   readonly start: 'latest' | 'earliest'
@@ -151,6 +152,8 @@ export type Definition = SinkDefinition | SourceDefinition | MirrorDefinition | 
 
 export const isMirror = (definition: Definition): definition is MirrorDefinition =>
   definition.source !== undefined && 'specOf' in definition.source
+
+export const writesTable = (definition: Definition): boolean => definition.source === undefined && definition.writesTable === true
 
 export const mirrorSpecOf = ({ source, settings, name }: MirrorDefinition): MirrorSpec => source.specOf(settings, name)
 
@@ -238,21 +241,28 @@ export async function readDefinition(name: string, table: ConnectorTable, places
 
 function sinkDefinition(common: CommonDefinition, sink: SinkType, data: z.output<typeof SINK_SCHEMA>): SinkDefinition {
   const size = sink.batch(common.settings)
+  const isTable = sink.writesTable?.(common.settings) === true
   const rate = data.rate ?? Number.POSITIVE_INFINITY
   const waitMs = size.records === 1 ? 0 : (data.batch_time ?? size.waitMs)
   // A default batch must not exceed the rate in one burst.
   const recordsDefault = Math.min(size.records, Math.ceil(rate * Math.max(1, waitMs / 1000)))
   return {
     ...common,
-    defects: [...common.defects, ...filterDefects(common.filters), ...(size.records === 1 ? unbatchedDefects(data) : [])],
+    defects: [
+      ...common.defects,
+      ...filterDefects(common.filters),
+      ...(size.records === 1 ? unbatchedDefects(data) : []),
+      ...(isTable && data.key !== undefined ? ['key: has no effect, because a table has no order'] : []),
+    ],
     compute: sink.forwardsDeletions?.(common.settings) === true ? toleratingDeletions(common.compute) : common.compute,
     sink,
+    writesTable: isTable,
     key: data.key,
     start: data.start,
     rate,
     batch: {
       records: size.records === 1 ? 1 : (data.batch_records ?? recordsDefault),
-      bytes: Math.max(BATCH_BYTES, (data.batch_records ?? 0) * RECORD_BYTES),
+      bytes: isTable ? Number.POSITIVE_INFINITY : Math.max(BATCH_BYTES, (data.batch_records ?? 0) * RECORD_BYTES),
       waitMs,
     },
   }

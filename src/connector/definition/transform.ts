@@ -5,19 +5,11 @@ import type { Slicer } from '#base/async/slicer'
 import { isPlatformError } from '#base/error'
 import { stringifyValue } from '#base/value/json'
 import type { Value } from '#base/value/value'
-import {
-  type CompiledSchema,
-  type Decoded,
-  decodePayload,
-  frameIdOf,
-  loadFormat,
-  type PayloadFormat,
-  type SchemaCatalog,
-  withMessage,
-} from '#schema'
+import { compileCandidates, type Decoded, decodePayload, frameIdOf, loadFormat, type PayloadFormat, type SchemaCatalog } from '#schema'
 import { WorkBudget } from '#search'
 import { RecordError } from '../sink/record-error.ts'
 import type { SinkRecord } from '../sink/sink.ts'
+import type { RecordSchemas } from '../sink/table-journal.ts'
 import { isDeletion } from '../sink/template-bytes.ts'
 import type { Expressions, OnWhereError } from './expressions.ts'
 
@@ -66,15 +58,26 @@ async function decodeFormat(
 
 async function decodeBySchema(catalog: SchemaCatalog, choice: string, record: SinkRecord): Promise<Decoded | string> {
   const selected = catalog.select(choice, record.topic, frameIdOf(record.payload))
-  if (typeof selected === 'string') return selected
-  const plain: CompiledSchema[] = []
-  for (const version of selected.framed === undefined ? selected.plain : [...selected.plain, selected.framed]) {
-    const compiled = catalog.compiled(version) ?? (await catalog.compile(version))
-    if (typeof compiled === 'string') return compiled
-    plain.push(compiled)
-  }
-  const candidates = withMessage({ framed: selected.framed && plain.pop(), plain, message: selected.message })
+  const candidates = typeof selected === 'string' ? selected : await compileCandidates(catalog, selected)
   return typeof candidates === 'string' ? candidates : decodePayload(record.payload, candidates)
+}
+
+const NO_SCHEMAS: RecordSchemas = { key: '', schemas: undefined }
+
+/** The schemas that describe an output: those of `decode`, or else of its topic. They do not describe an element of `each`. */
+export async function schemasOf(
+  catalog: SchemaCatalog,
+  { decode, elementsOf }: Pick<Expressions, 'elementsOf'> & { readonly decode: string | undefined },
+  record: SinkRecord,
+): Promise<RecordSchemas | string> {
+  if (elementsOf !== undefined) return NO_SCHEMAS
+  const choice = decode === undefined || catalog.formatOf(decode) !== undefined ? 'auto' : decode
+  const selected = catalog.select(choice, record.topic, frameIdOf((record.original ?? record).payload))
+  if (typeof selected === 'string') return selected
+  const schemas = await compileCandidates(catalog, selected)
+  return typeof schemas === 'string'
+    ? schemas
+    : { key: [selected.framed, ...selected.plain].map((version) => version?.serial).join(), schemas }
 }
 
 /** Leaves a deletion without fields if they need a payload, so that it does not become a dead letter. */

@@ -4,6 +4,7 @@
 
 import type { AllowedHosts } from '#base/allowed-hosts'
 import { LoopShare } from '#base/async/loop-share'
+import { Semaphore } from '#base/async/semaphore'
 import { isPlatformError, messageOf } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { Mirror } from '#contract/client/kafka-mirror'
@@ -12,12 +13,13 @@ import type { MessagePlace, ReaderState } from '#contract/client/message-readers
 import type { Ingest } from '#contract/http/ingest'
 import type { BrokerIdentity } from '#contract/record/session'
 import type { AnnounceReader } from '#messaging'
-import { type ConnectorTable, type Definition, isAuditFilter, isMirror, readDefinition } from '../definition/definition.ts'
+import { type ConnectorTable, type Definition, isAuditFilter, isMirror, readDefinition, writesTable } from '../definition/definition.ts'
 import type { SecretStores } from '../definition/secrets.ts'
 import { passedBeyond } from '../link/cursor.ts'
 import { LINK, type LinkSettings } from '../link/link-type.ts'
 import { sourceTypeOf } from '../source/source-types.ts'
 import { AuditStore } from './audit-store.ts'
+import { tableForRepeat } from './batch-journal.ts'
 import { BridgeRun } from './bridge-run.ts'
 import { type EditDeps, hasEndedHold, reportGivenUp, withFilters, withLinkRoutes } from './hold/edited-progress.ts'
 import { totalInputs } from './input-counts.ts'
@@ -59,6 +61,8 @@ export interface SupervisorDeps extends EditDeps {
   /** Grows with each restore, whose logs may know a source by a later revision than its metadata has reached. */
   readonly epochBase: () => number
   readonly announceReader: AnnounceReader
+  /** Throws configInvalid if the cluster version does not allow tables yet. */
+  readonly requireTables: () => void
   readonly services: Omit<RunServices, 'mayWrite' | 'publisher'>
 }
 
@@ -98,6 +102,8 @@ export class ConnectorSupervisor {
   /** Consecutive reconciliations that found the connector unowned. */
   #freeCount = 0
   #reconciling: Promise<void> | undefined
+  /** A table saves its batches between reconciliations. */
+  readonly #saves = new Semaphore(1)
 
   constructor(name: string, deps: SupervisorDeps) {
     this.#name = name
@@ -176,7 +182,10 @@ export class ConnectorSupervisor {
     try {
       const owned = this.#owned
       if (owned !== undefined && this.#isOutdated(owned)) await this.#release(owned)
-      else if (owned !== undefined) await this.#save(owned, owned.incarnation)
+      else if (owned !== undefined) {
+        count(owned, this.#nowMs())
+        await this.#save(owned, owned.incarnation)
+      }
       if (this.#owned === undefined && this.#table !== undefined) await this.#acquire(this.#table)
     } catch (error) {
       if (!isPlatformError(error)) throw error
@@ -186,7 +195,8 @@ export class ConnectorSupervisor {
     }
   }
 
-  #isOutdated({ table, incarnation, allowedHosts, saved }: Ownership): boolean {
+  #isOutdated({ table, incarnation, allowedHosts, saved, run }: Ownership): boolean {
+    if (run.isFinished === true) return true
     if (allowedHosts !== this.#deps.secrets.allowedHosts?.() || hasEndedHold(this.#deps, this.#name, saved)) return true
     return table !== this.#table || !isSameIncarnation(incarnation, this.#deps.incarnation())
   }
@@ -201,10 +211,13 @@ export class ConnectorSupervisor {
     if (this.#freeCount <= (isFree ? this.#deps.acquireDelay() : 0)) return
     const glance = await progress.readStale(key)
     if (glance !== undefined && !this.#isFree(glance.progress)) return
-    const definition = await readDefinition(this.#name, table, this.#deps.secrets, new LoopShare(this.#deps.services.ports.clock))
+    const current = await this.#read(table)
     this.#problem = undefined
     const found = await progress.read(key)
     if (found !== undefined && !this.#isFree(found.progress)) return
+    const saved = found?.progress.table
+    const repeated = tableForRepeat(table, saved?.batch)
+    const definition = repeated === undefined ? current : await this.#read(repeated)
     const incarnation = this.#deps.incarnation()
     const { remoteFilters } = definition
     const before = found?.progress ?? (await initialProgress(this.#deps, definition))
@@ -213,7 +226,12 @@ export class ConnectorSupervisor {
       table['type'] === LINK.type
         ? await withLinkRoutes(this.#deps, this.#name, before, (definition.settings as LinkSettings).up)
         : await withFilters(this.#deps, before, definition, this.#deps.epochBase() + (found?.revision ?? 0))
-    const next: Progress = { ...edited, owner: incarnation, remoteFilters }
+    const next: Progress = {
+      ...edited,
+      owner: incarnation,
+      remoteFilters,
+      table: repeated === undefined ? saved && { columns: saved.columns } : saved,
+    }
     const askedAtMs = this.#nowMs()
     const revision = await progress.save(key, found?.revision ?? 0, next, incarnation)
     if (revision === undefined) return
@@ -222,6 +240,12 @@ export class ConnectorSupervisor {
     const filtersBefore = remoteFilters === undefined ? before.filters : (before.remoteFilters ?? [])
     const identity = { publisher: publisherOf(found?.created ?? revision), epoch: this.#deps.epochBase() + revision, filtersBefore }
     this.#start(definition, identity, table, incarnation, next, revision, askedAtMs)
+  }
+
+  async #read(table: ConnectorTable): Promise<Definition> {
+    const definition = await readDefinition(this.#name, table, this.#deps.secrets, new LoopShare(this.#deps.services.ports.clock))
+    if (writesTable(definition)) this.#deps.requireTables()
+    return definition
   }
 
   /** A connector that runs on every node has a progress record per node. */
@@ -244,7 +268,12 @@ export class ConnectorSupervisor {
     confirmedAtMs: number,
   ): void {
     const mayWrite = (): boolean => this.#nowMs() - owned.confirmedAtMs < LEASE_MS
-    const services = { ...this.#deps.services, mayWrite, publisher: identity.publisher, catchUp: saved.catchUp }
+    const checkpoint = async (): Promise<boolean> => {
+      if (this.#owned === owned) await this.#save(owned, incarnation)
+      return this.#owned === owned
+    }
+    const journal = writesTable(definition) ? { saved: saved.table, table, checkpoint } : undefined
+    const services = { ...this.#deps.services, mayWrite, publisher: identity.publisher, catchUp: saved.catchUp, journal }
     const run = this.#runOf(definition, identity, saved, services)
     const owned: Ownership = {
       definition,
@@ -278,31 +307,35 @@ export class ConnectorSupervisor {
 
   /** Saves changed progress and renews the ownership lease. */
   async #save(owned: Ownership, owner: BrokerIdentity | undefined): Promise<void> {
+    if (!(await this.#saves.run(() => this.#trySave(owned, owner)))) await this.#lose(owned)
+  }
+
+  /** Resolves with false if the record is no longer this node's. */
+  async #trySave(owned: Ownership, owner: BrokerIdentity | undefined): Promise<boolean> {
     const { run, saved } = owned
     const [link, places] = [run.link?.state(), run.offsets()]
     const passed = passedBeyond(places, saved.catchUp?.passed)
-    const next: Progress = { ...saved, owner, places, totals: totalsOf(owned), link, catchUp: passed && { ...saved.catchUp, passed } }
+    const catchUp = passed && { ...saved.catchUp, passed }
+    const next: Progress = { ...saved, owner, places, totals: totalsOf(owned), link, catchUp, table: run.table ?? saved.table }
     const key = this.#progressKey(owned.table)
     const askedAtMs = this.#nowMs()
-    count(owned, askedAtMs)
     const [finished, elapsedMs] = [run.finishedCount?.() ?? totalInputs(run.accounts?.().inputs), askedAtMs - owned.savedAtMs]
     const isDue = (finished !== owned.savedCount && elapsedMs >= SKIPPED_SAVE_MS) || isIdleSaveDue(next, saved, elapsedMs)
     const isIdle = owner !== undefined && isUnchanged(next, saved) && !isDue
     const revision = isIdle
       ? (await this.#deps.progress.read(key))?.revision
       : await this.#deps.progress.save(key, owned.revision, next, owned.incarnation)
-    if (revision === undefined || (isIdle && revision !== owned.revision)) await this.#lose(owned)
-    else {
-      owned.revision = revision
-      owned.confirmedAtMs = askedAtMs
-      if (isIdle) return
-      owned.saved = next
-      owned.savedAtMs = askedAtMs
-      owned.savedCount = finished
-      if (link === undefined) return
-      await this.#deps.announceReader(rewoundFilters(saved, next))
-      run.link?.saved(link)
-    }
+    if (revision === undefined || (isIdle && revision !== owned.revision)) return false
+    owned.revision = revision
+    owned.confirmedAtMs = askedAtMs
+    if (isIdle) return true
+    owned.saved = next
+    owned.savedAtMs = askedAtMs
+    owned.savedCount = finished
+    if (link === undefined) return true
+    await this.#deps.announceReader(rewoundFilters(saved, next))
+    run.link?.saved(link)
+    return true
   }
 
   async #release(owned: Ownership): Promise<void> {

@@ -3,6 +3,7 @@
 
 import { type Alarms, summarize } from '#base/alarms'
 import { Semaphore } from '#base/async/semaphore'
+import type { Compatibility } from '#base/compatibility/compatibility'
 import type { Component } from '#base/component'
 import type { Config } from '#base/config/schema'
 import { ignoreFailure, isPlatformError, PlatformError } from '#base/error'
@@ -71,6 +72,7 @@ export interface KnownConnector extends SecretEntry {
 
 /** The node services that connectors depend on. */
 export interface ConnectorHost {
+  readonly compatibility: Compatibility
   readonly store: ShardStore
   readonly retained: RetainedStore
   readonly kv: KvClient
@@ -464,6 +466,7 @@ export class Connectors implements Component {
       audit: this.#host.audit,
       holds: this.holds,
       announceReader: this.#host.announceReader,
+      requireTables: () => this.requireTables(),
       ...this.#ownership(),
       epochBase: () => this.#idHistory.length * EPOCHS_PER_RESTORE,
       acquireDelay: () => (liveness === undefined ? 0 : Math.min(ACQUIRE_DELAY_MAX, this.#runningCount)),
@@ -492,6 +495,17 @@ export class Connectors implements Component {
         bufferBytes: () => Math.min(BUFFER_BYTES_MAX, BUFFERS_BYTES / Math.max(1, this.#runningCount)),
       },
     }
+  }
+
+  /** Throws configInvalid if the cluster version does not allow tables yet. */
+  requireTables(): void {
+    const refusal = this.#host.compatibility.refusalOf('tableFormat', 'format = "table"')
+    if (refusal !== undefined) throw new PlatformError(ERROR_CODES.configInvalid, refusal)
+  }
+
+  /** Whether a connector may move to another node. */
+  get failsOver(): boolean {
+    return this.#host.liveness !== undefined
   }
 
   #lagSeconds(): number {

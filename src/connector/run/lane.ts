@@ -18,6 +18,8 @@ export interface BatchLimits {
   readonly bytes: number
   /** How long a partial batch waits for more records. */
   readonly waitMs: number
+  /** The outputs of one input are never divided, even beyond the limits. */
+  readonly keepsInputsWhole?: boolean
 }
 
 export class Lane {
@@ -36,6 +38,11 @@ export class Lane {
     this.#clock = clock
     this.#delivery = delivery
     this.#limits = limits
+  }
+
+  /** The records that are in no batch yet. */
+  get waiting(): readonly StoredRecord[] {
+    return this.#waiting
   }
 
   /** Resolves when nothing is being written. */
@@ -89,13 +96,14 @@ export class Lane {
 
   /** At least one record. */
   #take(): readonly StoredRecord[] {
-    const { records, bytes } = this.#limits
+    const { records, bytes, keepsInputsWhole = false } = this.#limits
     let count = 0
     let size = 0
-    while (count < this.#waiting.length && count < records) {
-      const next = (this.#waiting[count] as StoredRecord).sizeBytes
-      if (count > 0 && size + next > bytes) break
-      size += next
+    for (const { sizeBytes, origin, position } of this.#waiting) {
+      const last = this.#waiting[count - 1]
+      const isFull = count >= records || (count > 0 && size + sizeBytes > bytes)
+      if (isFull && !(keepsInputsWhole && last?.origin === origin && last.position === position)) break
+      size += sizeBytes
       count++
     }
     this.#waitingBytes -= size

@@ -14,7 +14,7 @@ import { PageReader } from '#contract/client/page-reader'
 import { readLimit } from '#contract/client/stripe-lineage'
 import { authorOf } from '#contract/record/record-author'
 import { LogFollower, type ShardStore } from '#messaging'
-import { PassedRecords } from '../link/cursor.ts'
+import { type Offsets, PassedRecords } from '../link/cursor.ts'
 import { type InputCounts, sumInputs } from './input-counts.ts'
 import { LogProgress } from './log-progress.ts'
 import type { CatchUp } from './progress-store.ts'
@@ -45,6 +45,8 @@ interface ReaderOptions {
   readonly filters: readonly string[]
   readonly frame: RecordContext
   readonly catchUp?: CatchUp | undefined
+  /** If set, only these logs are read, up to these offsets. */
+  readonly ends?: Offsets | undefined
 }
 
 /** The pause between two rounds of reads doubles while they find nothing. */
@@ -69,6 +71,7 @@ export class LogReader {
   readonly #filters: readonly string[]
   readonly #frame: RecordContext
   readonly #passed: PassedRecords | undefined
+  readonly #ends: ReadonlyMap<LogId, Position> | undefined
   /** For the records that are read again. */
   readonly #revisitedFrame: RecordContext
   readonly #owner: ReaderOwner
@@ -91,7 +94,7 @@ export class LogReader {
   constructor(
     store: ReadStore,
     { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
-    { name, filters, frame, catchUp }: ReaderOptions,
+    { name, filters, frame, catchUp, ends }: ReaderOptions,
     offsets: Iterable<readonly [LogId, Position]>,
     owner: ReaderOwner,
   ) {
@@ -104,6 +107,7 @@ export class LogReader {
     this.#frame = frame
     this.#passed = catchUp && new PassedRecords(catchUp.passed)
     this.#revisitedFrame = catchUp?.generation === undefined ? frame : { ...frame, generation: catchUp.generation }
+    this.#ends = ends && new Map(ends)
     this.#owner = owner
     for (const [log, next] of offsets) this.#progress.set(log, new LogProgress(log, next))
   }
@@ -123,6 +127,11 @@ export class LogReader {
     const store = this.#store
     for (const { log, next } of this.progress) count += Math.max(0, store.extent(log).end + (store.heldBack?.(log) ?? 0) - next)
     return count
+  }
+
+  /** Whether the logs that still exist are read up to `ends`. */
+  get hasReachedEnds(): boolean {
+    return [...(this.#ends ?? [])].every(([log, end]) => this.#positions.position(log) >= end || this.#store.describe(log) === undefined)
   }
 
   /** Continues reading if the buffer has capacity. */
@@ -163,7 +172,8 @@ export class LogReader {
   }
 
   #limitIn(log: LogId): Position {
-    return readLimit(this.#store.lineage, log, this.#positions)
+    const limit = readLimit(this.#store.lineage, log, this.#positions)
+    return this.#ends === undefined ? limit : Math.min(limit, this.#ends.get(log) ?? 0)
   }
 
   readonly #onGrown = (): void => {

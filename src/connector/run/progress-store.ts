@@ -2,7 +2,7 @@
 // Stores each connector's offsets and owner. Every update is a compare-and-set, which fences a former owner.
 //
 //   key := 'connector/' NAME        value := JSON {"version": 1, "owner"?, "filters", "remoteFilters"?, "places": [[log, next]…], "totals",
-//                                                  "link"?, "held"?, "catchUp"?, "isSource"?, "hasCurrentDefaults"?}
+//                                                  "link"?, "held"?, "catchUp"?, "table"?, "isSource"?, "hasCurrentDefaults"?}
 //   'connector/' NAME '/' NODE      the same of a node, for a connector that runs at all of them
 //   'connector/site:' USER          the same of a site that links to this hub
 //
@@ -16,6 +16,7 @@ import { SpanCache } from '#contract/client/span-cache'
 import { type BrokerIdentity, SESSION_UIDS_END } from '#contract/record/session'
 import type { Cursor, Offsets } from '../link/cursor.ts'
 import { afterRecovery, type LinkState } from '../link/link-state.ts'
+import type { TableProgress } from './batch-journal.ts'
 import { type InputCounts, sumInputs } from './input-counts.ts'
 
 /** Since the connector was created. */
@@ -59,6 +60,8 @@ export interface Progress {
   readonly link?: LinkState | undefined
   readonly held?: readonly HeldCursor[] | undefined
   readonly catchUp?: CatchUp | undefined
+  /** Set once the connector has written a table. */
+  readonly table?: TableProgress | undefined
   /** `filters` are remote. A source's record may lack this until the source is next acquired. */
   readonly isSource?: boolean | undefined
 }
@@ -97,6 +100,7 @@ export const isUnchanged = (a: Progress, b: Progress): boolean =>
   a.totals.deadLetters === b.totals.deadLetters &&
   a.totals.lost === b.totals.lost &&
   (a.isSource !== true || a.totals.inputs?.filtered === b.totals.inputs?.filtered) &&
+  a.table?.batch === b.table?.batch &&
   a.link?.sequence === b.link?.sequence &&
   a.link?.peer?.sequence === b.link?.peer?.sequence
 
@@ -175,7 +179,7 @@ export const isSameIncarnation = (owner: BrokerIdentity | undefined, { node, boo
 export function rewindProgress({ key, value }: KvPair, clamp: (log: LogId, position: Position) => Position, isCaughtUp = false): Buffer {
   if (key.indexOf(keyOf('')) !== 0) return value
   const progress = JSON.parse(value.toString()) as Progress
-  const { places, link, held, catchUp } = progress
+  const { places, link, held, catchUp, table } = progress
   const clampAll = (offsets: Offsets): Offsets => offsets.map(([log, next]) => [log, clamp(log, next)])
   const clampCursor = (cursor: Cursor): Cursor => ({
     ...cursor,
@@ -188,6 +192,7 @@ export function rewindProgress({ key, value }: KvPair, clamp: (log: LogId, posit
     places: clampAll(places),
     held: held?.map(({ cursor, backlog }) => ({ cursor: clampCursor(cursor), backlog })),
     catchUp: catchUp && { ...catchUp, passed: catchUp.passed.map(clampCursor) },
+    table: table && { ...table, batch: table.batch && { ...table.batch, ends: clampAll(table.batch.ends) } },
     link: link && afterRecovery(link, clampAll, isCaughtUp),
   })
 }
@@ -208,7 +213,9 @@ function presenceIn({ value }: KvItem): Presence {
 /** Accepts newer versions, which only add fields. */
 function decode(item: KvItem | undefined): SavedProgress | undefined {
   if (item === undefined) return undefined
-  const { owner, filters, remoteFilters, places, totals, link, held, catchUp, isSource } = JSON.parse(item.value.toString()) as Progress
-  const progress = { owner, filters, remoteFilters, places, totals, link, held, catchUp, isSource }
+  const { owner, filters, remoteFilters, places, totals, link, held, catchUp, table, isSource } = JSON.parse(
+    item.value.toString(),
+  ) as Progress
+  const progress = { owner, filters, remoteFilters, places, totals, link, held, catchUp, table, isSource }
   return { progress, revision: item.modRevision, created: item.createRevision }
 }

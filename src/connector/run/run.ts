@@ -6,6 +6,7 @@ import type { Mirror } from '#contract/client/kafka-mirror'
 import type { MessagePlace, ReaderState } from '#contract/client/message-readers'
 import type { Ingest } from '#contract/http/ingest'
 import type { LinkState } from '../link/link-state.ts'
+import type { TableProgress } from './batch-journal.ts'
 import type { DegradedState, LastError } from './connector-status.ts'
 import type { Totals } from './progress-store.ts'
 
@@ -63,4 +64,8 @@ export interface Run {
   readonly mirror?: Mirror
   /** Set for a link, whose state is saved with the progress. */
   readonly link?: LinkProgress
+  /** Set for a table. It is saved together with the offsets. */
+  readonly table?: TableProgress | undefined
+  /** The run only had to repeat a table's open batch, and has done so. */
+  readonly isFinished?: boolean
 }

@@ -6,6 +6,8 @@ import { LoopShare } from '#base/async/loop-share'
 import type { Semaphore } from '#base/async/semaphore'
 import { Slicer } from '#base/async/slicer'
 import { fnv1a } from '#base/binary/fnv'
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import type { Logger } from '#base/port/logger'
 import type { Counter } from '#base/port/metrics'
 import type { Ports } from '#base/port/ports'
@@ -20,13 +22,15 @@ import type { ShardSequences, ShardStore, SubmitMessage } from '#messaging'
 import type { SchemaCatalog } from '#schema'
 import type { IsBirthCovered } from '#search'
 import type { SinkDefinition } from '../definition/definition.ts'
-import { decodeRecord, outputsOf } from '../definition/transform.ts'
+import { decodeRecord, outputsOf, schemasOf } from '../definition/transform.ts'
+import type { Offsets } from '../link/cursor.ts'
 import { RecordError } from '../sink/record-error.ts'
 import type { MarkedScope, Sink } from '../sink/sink.ts'
 import { fillTemplate, textOf } from '../sink/template.ts'
 import { isDeletion } from '../sink/template-bytes.ts'
 import type { SourceServices } from '../source/source.ts'
 import { openAdaptive } from './adaptive-sink.ts'
+import { BatchJournal, type JournalHost, type TableProgress } from './batch-journal.ts'
 import { ConnectorStatus, type LastError } from './connector-status.ts'
 import { DeadLetterReader } from './dead-letter-reader.ts'
 import { type DeadLetterDeps, DeadLetters } from './dead-letters.ts'
@@ -54,6 +58,8 @@ const AT_RISK = 0.8
 const RETENTION_MS_MIN = 1_000
 /** How often a connector looks for its missing schema. */
 const SCHEMA_RETRY_MS = 1_000
+/** How often a repeated batch is checked for being complete. */
+const REPEAT_POLL_MS = 50
 
 export interface RunCounters {
   readonly written: Counter
@@ -99,6 +105,8 @@ export interface RunServices {
   /** The connector's publisher id. */
   readonly publisher: number
   readonly catchUp?: CatchUp | undefined
+  /** Set for a connector that writes a table. */
+  readonly journal?: JournalHost | undefined
   readonly schemas: SchemaCatalog
   readonly isBirthCovered: IsBirthCovered
   readonly kv: KvClient
@@ -140,6 +148,9 @@ export class SinkRun implements Run, ReaderOwner {
   readonly #share: LoopShare
   readonly #slicer: Slicer
   readonly #schemaWaits: RetryWaits
+  readonly #journal: BatchJournal | undefined
+  /** The run reads and writes only the batch that the journal has open. */
+  readonly #isRepeat: boolean
   #births: BirthTracker | undefined
   /** Why `decode` cannot proceed. */
   #schemaProblem: LastError | undefined
@@ -158,6 +169,9 @@ export class SinkRun implements Run, ReaderOwner {
     const { clock } = ports
     this.#definition = definition
     this.#services = services
+    const journal = services.journal && new BatchJournal(services.journal, ports.random.stream('connectors'), () => this.#batchEnds())
+    this.#journal = journal
+    this.#isRepeat = journal?.batch !== undefined
     const sink = openAdaptive(definition.sink, definition.settings, {
       name,
       cluster: frame.identity,
@@ -176,6 +190,7 @@ export class SinkRun implements Run, ReaderOwner {
         messageBytesMax: services.messageBytesMax,
         encode: frame.encode,
       },
+      table: journal && { journal, schemasOf: (record) => schemasOf(services.schemas, definition, record) },
       sql: (address, limits) => ports.sources.sqlWriter(address, limits),
       http: (limits) => ports.sources.http(limits),
     })
@@ -196,14 +211,15 @@ export class SinkRun implements Run, ReaderOwner {
       scope: services.scopes.connector,
       finished: (records) => this.#finished(records),
     })
+    const limits = { ...batch, keepsInputsWhole: journal !== undefined, ...(this.#isRepeat && { records: Number.POSITIVE_INFINITY }) }
     this.#lanes = [
-      ...Array.from({ length: LANES }, () => new Lane(clock, this.#delivery, batch)),
+      ...Array.from({ length: LANES }, () => new Lane(clock, this.#delivery, limits)),
       new Lane(clock, { deliver: (records) => this.#delivery.reject(records) }, { ...batch, waitMs: 0 }),
     ]
     this.#reader = new LogReader(
       services.readStore ?? store,
       { clock, logger },
-      { name, filters, frame, catchUp: services.catchUp },
+      { name, filters, frame, catchUp: services.catchUp, ends: journal?.batch?.ends },
       offsets,
       this,
     )
@@ -229,6 +245,33 @@ export class SinkRun implements Run, ReaderOwner {
     }
     this.#connecting = this.#delivery.reach()
     this.#reader.resume()
+    if (this.#isRepeat) void this.#repeat()
+  }
+
+  /** Writes the open batch once all of it is read. */
+  async #repeat(): Promise<void> {
+    while (!this.#reader.hasReachedEnds && !this.#schemaWaits.isStopped) await this.#schemaWaits.sleep(REPEAT_POLL_MS)
+    if (this.#schemaWaits.isStopped) return
+    if (this.#buffered === 0) this.#journal?.close()
+    else this.#lanes[0]?.flushIfDue(true)
+  }
+
+  /** The offsets that the batch in flight leads to, in the logs that it has inputs of. */
+  #batchEnds(): Offsets {
+    const { begun, waiting } = this.#lanes[0] as Lane
+    const firstWaiting = new Map(waiting.toReversed().map(({ origin, position }) => [origin, position]))
+    return this.#reader.progress.flatMap((progress) => {
+      const last = begun.get(progress) ?? -1
+      return last < progress.finishedUpTo ? [] : [[progress.log, firstWaiting.get(progress) ?? Math.max(progress.next, last + 1)] as const]
+    })
+  }
+
+  get table(): TableProgress | undefined {
+    return this.#journal?.progress
+  }
+
+  get isFinished(): boolean {
+    return this.#isRepeat && this.#journal?.batch === undefined
   }
 
   wake(): void {
@@ -236,6 +279,8 @@ export class SinkRun implements Run, ReaderOwner {
   }
 
   replay(id: string | undefined): Promise<number> {
+    if (this.#isRepeat)
+      return Promise.reject(new PlatformError(ERROR_CODES.conflict, 'the connector is finishing a batch: try again later'))
     // Whatever is in the dead-letter topic was put there by a client.
     return this.#services.isConfidential === true ? Promise.resolve(0) : this.#replay.start(id)
   }
@@ -314,7 +359,8 @@ export class SinkRun implements Run, ReaderOwner {
   // ---- ReaderOwner
 
   get freeBytes(): number {
-    return this.#services.bufferBytes() - this.#bufferedBytes
+    // The first owner's buffer may have been larger.
+    return this.#services.bufferBytes() - (this.#isRepeat ? 0 : this.#bufferedBytes)
   }
 
   take(record: StoredRecord): Promise<void> | undefined {
@@ -401,10 +447,11 @@ export class SinkRun implements Run, ReaderOwner {
     record.forgetJson()
     const { key, sink } = this.#definition
     const lane = key === undefined && sink.keepsLogOrder === true ? 0 : record.keyHash % LANES
-    this.#lanes[record.failure === undefined ? lane : LANES]?.push(record)
+    this.#lanes[this.#journal !== undefined ? 0 : record.failure === undefined ? lane : LANES]?.push(record)
   }
 
   endPage(): void {
+    if (this.#isRepeat) return
     const isBufferFull = this.freeBytes <= 0
     for (const lane of this.#lanes) lane.flushIfDue(isBufferFull)
   }
@@ -424,6 +471,7 @@ export class SinkRun implements Run, ReaderOwner {
       this.#deadLettersInARow = record.isRefused ? this.#deadLettersInARow + 1 : 0
       this.#bufferedBytes -= record.sizeBytes
     }
+    this.#journal?.close()
     this.#buffered -= records.length
     this.#written += written
     this.#services.counters.written.add(written)

@@ -3,12 +3,15 @@
 import { parseRfc3339 } from '#base/text/rfc3339'
 import { plainDecimal } from '#base/value/number'
 import { numberIn } from './scalar.ts'
+import type { Template } from './template.ts'
+import { excerptOf } from './web-sink.ts'
 
 export const TIME_UNITS = ['s', 'ms', 'us', 'ns'] as const
 export type TimeUnit = (typeof TIME_UNITS)[number]
 
 /** Decimal places down to a nanosecond. */
 const SCALES: Readonly<Record<TimeUnit, number>> = { s: 9, ms: 6, us: 3, ns: 0 }
+const KNOWN_SCALES = Object.values(SCALES)
 /** From September 2001 until 2286, a count of nanoseconds has 19 digits, so its length tells the unit of any count. */
 const NANOSECOND_DIGITS = 19
 
@@ -16,11 +19,28 @@ const NANOSECOND_DIGITS = 19
 export function epochNanoseconds(value: unknown, unit?: TimeUnit): bigint | undefined {
   const count = numberIn(value)
   if (count === undefined) return typeof value === 'string' ? fromRfc3339(value.trim()) : undefined
-  const [whole, fraction = ''] = plainDecimal(count)?.split('.') ?? []
+  const [whole, fraction = ''] = Number.isSafeInteger(count) ? [String(count)] : (plainDecimal(count)?.split('.') ?? [])
   if (whole === undefined) return undefined
   const scale = unit === undefined ? NANOSECOND_DIGITS - whole.replace('-', '').length : SCALES[unit]
-  if (!Object.values(SCALES).includes(scale) || /[1-9]/.test(fraction.slice(scale))) return undefined
+  if (!KNOWN_SCALES.includes(scale) || /[1-9]/.test(fraction.slice(scale))) return undefined
   return BigInt(whole + fraction.slice(0, scale).padEnd(scale, '0'))
+}
+
+/** Why `text` is no timestamp. */
+export function expectedTime(text: string, unit: TimeUnit | undefined): string {
+  const count = unit === undefined ? 'a Unix time after 2001 (or set time_unit)' : `a Unix time in ${unit}`
+  return `time is ${text === '' ? 'missing' : `'${excerptOf(text)}'`}: expected RFC 3339 with a time zone, or ${count}`
+}
+
+export function timeDefects({
+  time,
+  time_unit,
+}: {
+  readonly time?: Template | undefined
+  readonly time_unit?: TimeUnit | undefined
+}): string[] {
+  if (time === undefined) return time_unit === undefined ? [] : ['time_unit: has no effect without time']
+  return time.places.length === 0 ? ['time: expected a placeholder, such as "${payload.ts}"'] : []
 }
 
 function fromRfc3339(text: string): bigint | undefined {

@@ -24,6 +24,7 @@ import type { MessageProperties } from '#contract/client/message-client'
 import type { PayloadType } from '#contract/record/payload'
 import type { RecordAuthor } from '#contract/record/record-author'
 import type { OutgoingMessage } from '#messaging'
+import type { RecordSchemas, TableServices } from './table-journal.ts'
 
 /** Where a record was read, from which a rule or link derives its origin mark. */
 export interface InputPlace {
@@ -60,6 +61,10 @@ export interface SinkRecord {
   readonly payloadType?: PayloadType | undefined
   /** With `each`: the message that the element came from, if a template inserts all of it. */
   readonly parent?: SinkRecord | undefined
+  /** With `decode` or `each`: the message as it is stored. */
+  readonly original?: Pick<SinkRecord, 'payload'> | undefined
+  /** Why `decode` or an expression failed. Only a table gets such records. */
+  readonly failure?: string | undefined
   /** The lazily parsed payload; undefined when it is not JSON. */
   readonly json: Value | undefined
   /** With `each`: the parsed message that the element came from. */
@@ -173,6 +178,8 @@ export interface SinkServices {
   /** Set for a tenant. A sink whose client library opens its own sockets must connect through it. */
   readonly dialer: Dialer | undefined
   readonly local: LocalTopics
+  /** Set if the sink `writesTable`. */
+  readonly table?: TableServices | undefined
   readonly sql: SourceClients['sqlWriter']
   /** Creates an HTTP client with its own connection pool. */
   http(
@@ -212,11 +219,13 @@ export interface SinkType<Settings = unknown> {
   readonly keepsLogOrder?: boolean
   /** The destination recognises a repeat only of the same batch, so a batch that has timed out is not divided. */
   readonly deduplicatesBatches?: boolean
+  /** A table gets every record, in one lane and in batches of whole inputs, and makes no dead letters. */
+  writesTable?(settings: Settings): boolean
   batch(settings: Settings): BatchSize
   /** Connects to nothing: `reach` and the first write do. */
   open(settings: Settings, services: SinkServices): Sink
   /** What the target would be sent for a record, as JSON, for a dry run. Throws a PlatformError when the record can't be sent. */
-  preview(settings: Settings, record: SinkRecord): unknown
+  preview(settings: Settings, record: SinkRecord, schemas?: RecordSchemas['schemas']): unknown
 }
 
 /** Checks at compile time that `open` and `preview` fit the schema. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Avro payloads: a single binary-encoded value, without a container file.
 import type { Value } from '#base/value/value'
+import type { Members } from '../members.ts'
 import type { Payload, PayloadError } from '../payload.ts'
 import {
   type Compilation,
@@ -14,6 +15,7 @@ import {
 import type { WorkBudget } from '../work-budget.ts'
 import { canonicalAvro } from './avro-canonical.ts'
 import { AvroDecoder } from './avro-decoder.ts'
+import { avroMembers } from './avro-members.ts'
 import { AvroReader } from './avro-reader.ts'
 import { Resolution } from './avro-resolution.ts'
 import { AvroParser, type AvroType } from './avro-types.ts'
@@ -34,6 +36,10 @@ class AvroSchema implements CompiledSchema {
 
   decode(payload: Payload): Value {
     return new AvroDecoder(payload).value(this.#type)
+  }
+
+  members(): Members {
+    return avroMembers(this.#type)
   }
 }
 

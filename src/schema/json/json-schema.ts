@@ -3,6 +3,7 @@
 import { parseValue, stringifyValue } from '#base/value/json'
 import { isValueObject, type Value, type ValueObject } from '#base/value/value'
 import { canonicalJson } from '../canonical-json.ts'
+import type { Members } from '../members.ts'
 import { type Payload, type PayloadError, payloadError } from '../payload.ts'
 import {
   type ComparisonRules,
@@ -18,13 +19,16 @@ import { Comparison } from './compatibility.ts'
 import { Compiler } from './compiler.ts'
 import type { Located } from './conjuncts.ts'
 import { describeViolation, Evaluation, type Subschema } from './evaluation.ts'
+import { jsonMembers } from './json-members.ts'
 import { SchemaIndex } from './schema-index.ts'
 import { draftOf } from './vocabulary.ts'
 
 class JsonSchema implements CompiledSchema {
   readonly #compiled: Subschema
+  readonly #root: Located
 
-  constructor(compiled: Subschema) {
+  constructor(compiled: Subschema, root: Located) {
+    this.#root = root
     this.#compiled = compiled
   }
 
@@ -37,6 +41,10 @@ class JsonSchema implements CompiledSchema {
 
   decode(payload: Payload): Value {
     return (payload.json() as { readonly value: Value }).value
+  }
+
+  members(): Members {
+    return jsonMembers(this.#root)
   }
 }
 
@@ -79,11 +87,12 @@ function* parse(text: string, used: readonly UsedSchema[]): Compilation<ParsedSc
 }
 
 function* compile(text: string, used: readonly UsedSchema[]): Compilation<CompiledSchema> {
-  const { index, resource } = yield* read(text, used)
+  const root = yield* read(text, used)
+  const { index, resource } = root
   const { $schema } = resource.root
   if ($schema !== undefined && draftOf(resource.root) === undefined)
     throw new Error(`$schema: expected draft 4, 6, 7, 2019-09 or 2020-12, not ${stringifyValue($schema)}`)
-  return new JsonSchema(yield* new Compiler(index).compile(resource))
+  return new JsonSchema(yield* new Compiler(index).compile(resource), root)
 }
 
 function canonicalForm(text: string): string {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Protobuf payloads: by default the first message of a .proto file.
 import type { Value } from '#base/value/value'
+import type { Members } from '../members.ts'
 import { type Payload, type PayloadError, payloadError } from '../payload.ts'
 import { PayloadReader } from '../payload-reader.ts'
 import {
@@ -20,6 +21,7 @@ import { isDescriptor } from './descriptor.ts'
 import { printDescriptor } from './descriptor-printer.ts'
 import { Linker } from './linker.ts'
 import { MessageDecoder } from './message-decoder.ts'
+import { messageMembers } from './message-members.ts'
 import { MessageReader } from './message-reader.ts'
 import type { MessageShape } from './message-shape.ts'
 import { normalFormOf } from './normal-form.ts'
@@ -57,6 +59,10 @@ class ProtobufSchema implements CompiledSchema {
 
   decode(payload: Payload): Value {
     return new MessageDecoder(payload).message(this.#plain as MessageShape)
+  }
+
+  members(): Members {
+    return messageMembers(this.#plain)
   }
 
   /** Takes the name with or without the package. */

@@ -82,10 +82,12 @@ export class Bucket {
     this.#credentials = credentialsOf(ports, this.#client, address.key)
   }
 
-  /** Rejects with configInvalid when an operator has to act. */
-  async put(key: string, contentType: string, body: readonly Buffer[], transfer: Transfer): Promise<void> {
+  /** Rejects with configInvalid when an operator has to act. `keepsExisting` needs a server with conditional writes. */
+  async put(key: string, contentType: string, body: readonly Buffer[], transfer: Transfer, { keepsExisting = false } = {}): Promise<void> {
     const encryption = encryptionHeaders(this.#address.encryption)
-    const response = await this.send({ method: 'PUT', key, headers: { 'content-type': contentType, ...encryption }, body }, transfer)
+    const headers = { 'content-type': contentType, ...encryption, ...(keepsExisting && { 'if-none-match': '*' }) }
+    const response = await this.send({ method: 'PUT', key, headers, body }, transfer)
+    if (keepsExisting && response.status === 412) return
     // S3 acknowledges with an ETag and no body. A web page may have an ETag too. With SSE-KMS it is not the MD5, so it is not compared.
     if (response.status !== 200 || response.headers['etag'] === undefined || response.body.toString().trim() !== '')
       throw this.errorOf(response)

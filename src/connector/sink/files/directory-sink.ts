@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
-// Writes each batch to a file on the connector's node. A file gets its final name only once it is complete and synced.
+// Writes files on the connector's node. A file gets its final name only once it is complete and synced.
 import * as z from 'zod'
 import type { Disk } from '#base/port/disk'
-import { recordJson } from '../record-json.ts'
-import { type Sink, type SinkRecord, sinkType, type WriteOutcome } from '../sink.ts'
-import { FILE_BATCH, FORMAT, type Format, fileContent, fileName } from './record-file.ts'
+import { sinkType, type WriteOutcome } from '../sink.ts'
+import { FILE_SINK_PARTS, FORMAT_SCHEMA, formatDefects, openFileSink } from './file-sink-type.ts'
+import type { FileStore, StoredFile } from './file-store.ts'
 
 /** In the data directory. Connectors write nowhere else, whoever may create them. */
 const ROOT = 'export'
@@ -15,25 +15,23 @@ const SCHEMA = z.strictObject({
     .regex(/^\w[\w.-]{0,63}$/, 'expected a name of letters, digits, "_", "-" and "."')
     .optional()
     .describe(`Name of the directory, which is in "${ROOT}" in the data directory. By default the name of the connector.`),
-  format: FORMAT,
+  ...FORMAT_SCHEMA.shape,
 })
 
-class DirectorySink implements Sink {
+class DirectoryStore implements FileStore {
   readonly #directory: string
-  readonly #format: Format
   readonly #disk: Disk
 
-  constructor(directory: string, format: Format, disk: Disk) {
+  constructor(directory: string, disk: Disk) {
     this.#directory = `${ROOT}/${directory}`
-    this.#format = format
     this.#disk = disk
   }
 
   /** Disk errors propagate and are retried, since an operator can free space. */
-  async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
-    const path = `${this.#directory}/${fileName(records, this.#format)}`
+  async put({ name, content, keepsExisting }: StoredFile): Promise<WriteOutcome> {
+    const path = `${this.#directory}/${name}`
     const day = path.slice(0, path.lastIndexOf('/'))
-    if (!(await this.#disk.exists(path))) await this.#make(day, path, await fileContent(records, this.#format))
+    if (!keepsExisting || !(await this.#disk.exists(path))) await this.#make(day, path, content)
     await this.#disk.syncDirectory(day)
     return { kind: 'done' }
   }
@@ -57,11 +55,11 @@ class DirectorySink implements Sink {
 
 export const DIRECTORY_SINK = sinkType({
   type: 'directory',
-  summary: 'Writes messages into files in a directory of the node, as JSON Lines or Parquet.',
+  summary: 'Writes messages into files in a directory of the node, as JSON Lines, Parquet or a typed table.',
   schema: SCHEMA,
   secrets: [],
   writesFiles: true,
-  batch: () => FILE_BATCH,
-  open: ({ directory, format }, { disk, name }) => new DirectorySink(directory ?? name, format, disk),
-  preview: ({ format }, record) => ({ name: fileName([record], format), record: recordJson(record) }),
+  ...FILE_SINK_PARTS,
+  defects: formatDefects,
+  open: (settings, services) => openFileSink(new DirectoryStore(settings.directory ?? services.name, services.disk), settings, services),
 })

@@ -9,4 +9,17 @@ declare module 'hyparquet-writer' {
       readonly nullable?: boolean
     }[]
   }): ArrayBuffer
+
+  export class ByteWriter {
+    getBuffer(): ArrayBuffer
+  }
+
+  export class ParquetWriter {
+    constructor(options: { readonly writer: ByteWriter; readonly schema: readonly object[] })
+    write(options: {
+      readonly columnData: readonly { readonly name: string; readonly data: readonly unknown[] }[]
+      readonly rowGroupSize: number
+    }): void
+    finish(): void
+  }
 }

@@ -2,18 +2,13 @@
 // The name and content of a batch file. Both are deterministic, which makes retries idempotent.
 //
 //   name := day '/' id of the first record '_' position of the last one '_' checksum of all ids '.' ending
-import * as z from 'zod'
 import { crc32c } from '#base/binary/crc32c'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { recordJsonText } from '../record-json.ts'
 import type { SinkRecord } from '../sink.ts'
 import { parquetOf } from './parquet.ts'
 
-export const FORMAT = z.enum(['jsonl', 'parquet']).default('jsonl').describe('File format: JSON Lines (one message per line) or Parquet.')
-export type Format = z.output<typeof FORMAT>
-
-/** Few large files are read faster than many small ones. */
-export const FILE_BATCH = Object.freeze({ records: 10_000, waitMs: 60_000 })
+type Format = 'jsonl' | 'parquet'
 
 /** Another batch may begin and end with the same records: the checksum tells them apart. The day is that of the first record, in UTC. */
 export function fileName(records: readonly SinkRecord[], format: Format): string {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Writes each batch as an object to an S3-compatible bucket.
+// Writes files as objects to an S3-compatible bucket.
 
 import * as z from 'zod'
 import { ProgressTimeout } from '#base/async/progress-timeout'
@@ -9,13 +9,13 @@ import { checkS3Credentials, ROLE_SOURCES } from '#base/s3-credentials'
 import { checkS3Encryption, ENCRYPTION_MODES, KMS_KEY_ID, type S3Encryption } from '#base/s3-encryption'
 import { regionOfHost } from '#base/s3-signature'
 import { Bucket, type BucketAddress } from '#storage'
-import { recordJson } from '../record-json.ts'
 import { readSecretFile, SECRET_FILE_NAME } from '../secret-file.ts'
 import { CA_CERTIFICATE, connectionOutcome, SERVER_NAME, serverUrl } from '../server.ts'
 import { DURATION } from '../setting.ts'
-import { type Sink, type SinkRecord, type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
+import { type SinkServices, sinkType, type WriteOutcome } from '../sink.ts'
 import { headerDefects, urlDefects } from '../web-sink.ts'
-import { FILE_BATCH, FORMAT, fileContent, fileName } from './record-file.ts'
+import { FILE_SINK_PARTS, FORMAT_SCHEMA, formatDefects, openFileSink } from './file-sink-type.ts'
+import type { FileStore, StoredFile } from './file-store.ts'
 
 const SCHEMA = z.strictObject({
   url: serverUrl(['http', 'https'], 'https://bucket.s3.eu-central-1.amazonaws.com/mqtt').describe(
@@ -51,14 +51,14 @@ const SCHEMA = z.strictObject({
   encryption: z.enum(ENCRYPTION_MODES).optional().describe("Server-side encryption. Default: the bucket's setting."),
   kms_key_id: z.string().regex(KMS_KEY_ID.pattern, `expected ${KMS_KEY_ID.expected}`).optional().describe('The key for sse-kms.'),
   bucket_key: z.boolean().optional().describe("Whether sse-kms uses an S3 Bucket Key. Default: the bucket's setting."),
-  format: FORMAT,
+  ...FORMAT_SCHEMA.shape,
   ca: CA_CERTIFICATE,
   server_name: SERVER_NAME,
   timeout: DURATION.default(60_000).describe('An upload that makes no progress for this long is retried.'),
 })
 type Settings = z.output<typeof SCHEMA>
 
-class S3Sink implements Sink {
+class S3Store implements FileStore {
   readonly #settings: Settings
   readonly #services: SinkServices
   #bucket: Bucket | undefined
@@ -68,21 +68,17 @@ class S3Sink implements Sink {
     this.#services = services
   }
 
-  /** S3 refuses no object for its content. */
-  async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
-    const { format, timeout } = this.#settings
+  async put({ name, content, keepsExisting }: StoredFile): Promise<WriteOutcome> {
+    const { timeout } = this.#settings
     const { backends, clock, hashing } = this.#services
     if (backends === undefined) return { kind: 'blocked', reason: 'this node cannot reach object storage' }
     this.#bucket ??= new Bucket({ backends, clock, hashing }, addressOf(this.#settings, this.#services))
-    const content = await fileContent(records, format)
-    const contentType = format === 'parquet' ? 'application/vnd.apache.parquet' : 'application/x-ndjson'
+    const contentType = name.endsWith('.parquet') ? 'application/vnd.apache.parquet' : 'application/x-ndjson'
     const upload = new AbortController()
     const timer = new ProgressTimeout(clock, timeout, () => upload.abort())
     try {
-      await this.#bucket.put(fileName(records, format), contentType, [content], {
-        signal: upload.signal,
-        progressed: () => timer.progressed(),
-      })
+      const transfer = { signal: upload.signal, progressed: () => timer.progressed() }
+      await this.#bucket.put(name, contentType, [content], transfer, { keepsExisting })
       return { kind: 'done' }
     } catch (error) {
       if (upload.signal.aborted) return { kind: 'retry', reason: `no answer within ${timeout} ms` }
@@ -118,7 +114,7 @@ const encryptionOf = ({ encryption, kms_key_id, bucket_key }: Settings): S3Encry
 
 export const S3_SINK = sinkType({
   type: 's3',
-  summary: 'Writes messages into files in an S3 bucket, as JSON Lines or Parquet.',
+  summary: 'Writes messages into files in an S3 bucket, as JSON Lines, Parquet or a typed table.',
   schema: SCHEMA.superRefine((settings, check) => {
     const credentials = checkS3Credentials((key) => settings[key] !== undefined, settings.url)
     for (const { path, expected } of [...credentials, ...checkS3Encryption(encryptionOf(settings))])
@@ -127,12 +123,12 @@ export const S3_SINK = sinkType({
   // An operator may paste the token itself in place of its file's name.
   secrets: ['secret_key', 'session_token', 'web_identity_token_file'],
   deduplicatesBatches: true,
-  batch: () => FILE_BATCH,
-  open: (settings, services) => new S3Sink(settings, services),
+  ...FILE_SINK_PARTS,
+  open: (settings, services) => openFileSink(new S3Store(settings, services), settings, services),
   defects: (settings) => [
+    ...formatDefects(settings),
     ...urlDefects(settings.url),
     ...(settings.sts_url === undefined || URL.canParse(settings.sts_url) ? [] : ['sts_url: expected a valid URL with one host']),
     ...headerDefects('access_key', settings.access_key),
   ],
-  preview: ({ format }, record) => ({ name: fileName([record], format), record: recordJson(record) }),
 })

@@ -3,7 +3,7 @@
 //
 //   line := measurement (',' tag '=' value)* ' ' field '=' value (',' field '=' value)* ' ' time in ns
 import { numberText } from '#base/value/number'
-import { epochNanoseconds, type TimeUnit } from '../device-time.ts'
+import { epochNanoseconds, expectedTime, type TimeUnit, timeDefects } from '../device-time.ts'
 import { RecordError } from '../record-error.ts'
 import { fitsFloat, integerIn, isNumeric, numberIn, payloadNumberOf, utf8Text } from '../scalar.ts'
 import type { SinkRecord } from '../sink.ts'
@@ -47,8 +47,7 @@ export function pointDefects({ measurement, tags = {}, fields, time, time_unit }
       .map((name) => `${key}: InfluxDB does not accept the name '${name}'${name === 'time' ? '; use the setting time' : ''}`),
   )
   if (!isMeasurement(measurement.texts.join('x'))) defects.push('measurement: must not be empty, begin with "#" or end with a backslash')
-  if (time?.places.length === 0) defects.push('time: expected a placeholder, such as "${payload.ts}"')
-  if (time === undefined && time_unit !== undefined) defects.push('time_unit: has no effect without time')
+  defects.push(...timeDefects({ time, time_unit }))
   return defects
 }
 
@@ -70,8 +69,7 @@ function storedTime({ id, timeMs }: SinkRecord): string {
 function deviceTime(text: string, unit: TimeUnit | undefined): bigint {
   const time = integerIn(epochNanoseconds(text, unit), 64, true)
   if (time !== undefined) return time
-  const count = unit === undefined ? 'a Unix time after 2001 (or set time_unit)' : `a Unix time in ${unit}`
-  throw new RecordError(`time is ${text === '' ? 'missing' : `'${excerptOf(text)}'`}: expected RFC 3339 with a time zone, or ${count}`)
+  throw new RecordError(expectedTime(text, unit))
 }
 
 /** A lone placeholder keeps the type of its value, unless it is marked as in line protocol: `${…}i`, `${…}u`, `"${…}"`. Anything else is a string. */
