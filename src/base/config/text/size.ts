@@ -16,7 +16,7 @@ export function parseSize(text: string): number | undefined {
 }
 
 function exactSize(text: string): number | undefined {
-  const match = /^(\d{1,15})(?:\.(\d{1,6}))? *(?:([kmgt])i?b?|b|bytes?)?$/i.exec(text.trim())
+  const match = /^(\d{1,16})(?:\.(\d{1,6}))? *(?:([kmgt])i?b?|b|bytes?)?$/i.exec(text.trim())
   if (match === null) return undefined
   const [, whole = '', fraction = '', letter = 'B'] = match
   const unitBytes = UNITS_BYTES.find(([name]) => name.startsWith(letter.toUpperCase()))?.[1] ?? 1
