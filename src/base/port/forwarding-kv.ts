@@ -51,6 +51,10 @@ export abstract class ForwardingKv implements Kv {
     await this.#kv.compact?.(range)
   }
 
+  async removeObsoleteFiles(): Promise<void> {
+    await this.#kv.removeObsoleteFiles?.()
+  }
+
   tableBytes(): number {
     return this.#kv.tableBytes?.() ?? 0
   }

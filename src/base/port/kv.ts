@@ -64,6 +64,8 @@ export interface Kv {
   salvage?(range: KvRange): SalvageIterator
   /** Reclaims the space of deleted keys. May be slow, and needs space for the surviving data. Absent if the store needs no compaction. */
   compact?(range: KvRange): Promise<void>
+  /** Deletes the files that a compaction has replaced, which could otherwise stay until much more is written. */
+  removeObsoleteFiles?(): Promise<void>
   /** Approximate size on disk. */
   tableBytes?(): number
   /** The approximate part of `tableBytes` that a range takes. Reads no pair. */

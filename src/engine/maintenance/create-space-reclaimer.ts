@@ -64,6 +64,7 @@ export function createSpaceReclaimer(
     advanceMarks: () => advanceMarks(table.all, cluster()),
     tableBytes,
     compact: async (log) => kv.compact?.(keysOfLog(log)),
+    removeObsoleteFiles: async () => kv.removeObsoleteFiles?.(),
     tableBytesOf: async (log) => (await kv.rangeBytes?.(keysOfLog(log))) ?? 0,
     storedBytesOf: (log) => table.get(log)?.machine.stored?.writer.storedBytes ?? 0,
   })

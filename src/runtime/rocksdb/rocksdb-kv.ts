@@ -4,6 +4,7 @@
 //
 // Compactions can fill the disk at any time, and RocksDB cannot continue its log after a failed write. The database is therefore
 // reopened once there is space, and the write is retried. Reads continue meanwhile.
+import { readdir } from 'node:fs/promises'
 import * as path from 'node:path'
 import type level from 'level-rocksdb'
 import { assert, must } from '#base/assert'
@@ -18,6 +19,7 @@ import {
   type KvPair,
   type KvRange,
   type KvVerification,
+  LOCAL_PREFIX,
   type SalvageIterator,
 } from '#base/port/kv'
 import type { Logger } from '#base/port/logger'
@@ -81,6 +83,8 @@ interface OpenDatabase {
   readonly chainNumber: number
 }
 
+const PADDING_KEY = Buffer.concat([LOCAL_PREFIX, Buffer.from('padding')])
+
 const REOPEN_PAUSE_MS = 250
 const SCAN_POLL_MS = 5
 /** Space that flushes need, and the most that one compaction is expected to. */
@@ -92,6 +96,7 @@ const SCAN_COUNT = 1000
 /** Bytes that one trip to the thread pool brings back. */
 const FETCH_BYTES = 64 * 1024
 const LIMIT_NONE = -1
+const LEVELS = 7
 
 export class RocksdbKv implements Kv {
   readonly #directory: string
@@ -262,6 +267,26 @@ export class RocksdbKv implements Kv {
     this.#requireUsable()
     this.#compaction = promised(this.#directory, 'compact', (done) => this.#handle.compactRange(gte, lt, done))
     await this.#compaction
+  }
+
+  /**
+   * If a point read outlasts a compaction, RocksDB keeps the compaction's inputs until its next flush. That never comes while those files
+   * make a nearly full disk pause all publishers. The binding cannot ask for a flush, so this fills the memtable with a deleted value.
+   */
+  async removeObsoleteFiles(): Promise<void> {
+    const { space, bufferBytes = BUFFER_BYTES } = this.#options
+    const files = await readdir(this.#directory).catch((error: Error) => Promise.reject(storeError(this.#directory, 'read', error)))
+    const hasSpace = space === undefined || (await space.freeBytes()) > 2 * bufferBytes
+    if (!hasSpace || this.#reopening !== undefined || this.#closed !== undefined) return
+    const count = (name: string): number => Number(this.#handle.getProperty(`rocksdb.num-${name}`))
+    // A running job has files that are not live yet, and an iterator keeps an older version.
+    if (count('running-compactions') + count('running-flushes') > 0 || count('live-versions') > 1) return
+    const liveCount = Array.from({ length: LEVELS }, (_, level) => count(`files-at-level${level}`)).reduce((sum, files) => sum + files)
+    if (files.filter((name) => name.endsWith('.sst')).length <= liveCount) return
+    const deletion = { key: PADDING_KEY, value: undefined }
+    const padding = this.#writer.write([{ key: PADDING_KEY, value: Buffer.alloc(bufferBytes) }, deletion], false)
+    // The write after the one that fills the memtable starts the flush.
+    await Promise.all([padding, this.#writer.write([deletion], false)])
   }
 
   tableBytes(): number {

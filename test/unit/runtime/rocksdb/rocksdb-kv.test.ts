@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
 import { mkdtemp, readdir, rm, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -8,6 +9,7 @@ import { isPlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import { NodeClock, RocksdbKv } from '#runtime'
 import { storeError } from '../../../../src/runtime/rocksdb/rocksdb-error.ts'
+import { until } from '../../../cluster/eventually.ts'
 import { kvSuite } from '../../../suite/kv.ts'
 
 const OPTIONS = { clock: new NodeClock(), logger: { log: () => {} }, crash: (reason: Error) => assert.fail(reason) }
@@ -44,6 +46,39 @@ describe('RocksdbKv', () => {
       assert.ok(error.message.includes(directory))
       return true
     })
+    await kv.close()
+  })
+
+  it('removes the inputs of a compaction that a read has outlasted, without further writes', async (context) => {
+    const directory = await scratch(context)
+    const kv = await RocksdbKv.open(directory, { ...OPTIONS, bufferBytes: 1 << 20 })
+    const keys = Array.from({ length: 20_000 }, (_, at) => Buffer.from(`key${at}`))
+    const obsoleteBytes = async (): Promise<number> => {
+      const tables = (await readdir(directory)).filter((name) => name.endsWith('.sst'))
+      const sizes = await Promise.all(
+        tables.map((name) =>
+          stat(join(directory, name)).then(
+            ({ size }) => size,
+            () => 0,
+          ),
+        ),
+      )
+      return sizes.reduce((sum, size) => sum + size, 0) - kv.tableBytes()
+    }
+    let written = 0
+    await until(async () => {
+      await kv.write([{ key: keys[written++] as Buffer, value: randomBytes(1 << 18) }], { sync: false })
+      let isCompacting = true
+      const compaction = kv.compact({ gte: Buffer.from('key'), lt: Buffer.from('kez') }).finally(() => (isCompacting = false))
+      while (isCompacting) await kv.getMany(keys)
+      await compaction
+      return (await obsoleteBytes()) > 0
+    })
+    await until(async () => {
+      await kv.removeObsoleteFiles()
+      return (await obsoleteBytes()) === 0
+    })
+    assert.equal((await kv.getMany(keys)).filter((value) => value?.length === 1 << 18).length, written)
     await kv.close()
   })
 
