@@ -35,7 +35,7 @@ import { CrashPath } from './crash-path.ts'
 import { HostLink } from './embed/host-link.ts'
 import { EXIT } from './exit.ts'
 
-let invocation = parseArguments(process.argv.slice(2))
+const invocation = parseArguments(process.argv.slice(2))
 const host = invocation.kind === 'embedded' ? HostLink.open() : undefined
 const crashPath = new CrashPath({
   say: printError,
@@ -46,12 +46,12 @@ const crashPath = new CrashPath({
 
 process.on('uncaughtException', crash)
 process.on('unhandledRejection', crash)
-process.on('exit', (code) => code === EXIT.clean && saveCommandCode(invocation))
 void main()
 
 async function main(): Promise<void> {
-  if (invocation.kind === 'shell') invocation = await parseCtlArguments(invocation.words)
-  await execute(invocation)
+  const command = invocation.kind === 'shell' ? await parseCtlArguments(invocation.words) : invocation
+  process.on('exit', (code) => code === EXIT.clean && saveCommandCode(command))
+  await execute(command)
 }
 
 async function execute(command: Command): Promise<void> {

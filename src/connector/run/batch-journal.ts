@@ -5,7 +5,6 @@
 import type { Random } from '#base/port/random'
 import type { ConnectorTable } from '../definition/definition.ts'
 import type { Offsets } from '../link/cursor.ts'
-import type { SinkRecord } from '../sink/sink.ts'
 import { sinkTypeOf } from '../sink/sink-types.ts'
 import type { BatchFiles, TableColumn, TableJournal } from '../sink/table-journal.ts'
 
@@ -62,8 +61,8 @@ export class BatchJournal implements TableJournal {
     return { columns: this.columns, batch: this.batch }
   }
 
-  async save(columns: readonly TableColumn[], files: BatchFiles, first: SinkRecord): Promise<string | undefined> {
-    const batch = { ...(this.batch ?? this.#open(first)), ...files }
+  async save(columns: readonly TableColumn[], files: BatchFiles, firstId: string): Promise<string | undefined> {
+    const batch = { ...(this.batch ?? this.#open(firstId)), ...files }
     this.columns = columns
     this.batch = batch
     return (await this.#host.checkpoint()) ? batch.name : undefined
@@ -75,8 +74,8 @@ export class BatchJournal implements TableJournal {
   }
 
   /** The name is random, because another connector, or this one after a restore, may begin a different batch with the same record. */
-  #open({ id }: SinkRecord): Omit<OpenBatch, keyof BatchFiles> {
+  #open(firstId: string): Omit<OpenBatch, keyof BatchFiles> {
     const suffix = this.#random.range(0, 2 ** 31).toString(16)
-    return { name: `${id}_${suffix}`, ends: this.#ends(), settings: onlyKeys(this.#host.table, (key) => ROW_KEYS.includes(key)) }
+    return { name: `${firstId}_${suffix}`, ends: this.#ends(), settings: onlyKeys(this.#host.table, (key) => ROW_KEYS.includes(key)) }
   }
 }

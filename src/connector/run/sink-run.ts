@@ -172,28 +172,7 @@ export class SinkRun implements Run, ReaderOwner {
     const journal = services.journal && new BatchJournal(services.journal, ports.random.stream('connectors'), () => this.#batchEnds())
     this.#journal = journal
     this.#isRepeat = journal?.batch !== undefined
-    const sink = openAdaptive(definition.sink, definition.settings, {
-      name,
-      cluster: frame.identity,
-      kafka: services.kafka,
-      kafkaClusterId: services.kafkaClusterId,
-      clock,
-      hashing: ports.hashing,
-      logger,
-      disk: ports.disk,
-      fileAppends: services.fileAppends,
-      backends: ports.backends,
-      dialer: ports.sources.dialer,
-      local: {
-        scope: services.scopes.connector,
-        publisher: services.publisher,
-        messageBytesMax: services.messageBytesMax,
-        encode: frame.encode,
-      },
-      table: journal && { journal, schemasOf: (record) => schemasOf(services.schemas, definition, record) },
-      sql: (address, limits) => ports.sources.sqlWriter(address, limits),
-      http: (limits) => ports.sources.http(limits),
-    })
+    const sink = openSink(definition, services, journal)
     this.#sink = sink
     this.#share = new LoopShare(clock)
     this.#slicer = new Slicer(this.#share)
@@ -477,6 +456,32 @@ export class SinkRun implements Run, ReaderOwner {
     this.#services.counters.written.add(written)
     if (this.freeBytes > this.#bufferedBytes) this.#reader.resume()
   }
+}
+
+function openSink(definition: SinkDefinition, services: RunServices, journal: BatchJournal | undefined): Sink {
+  const { ports, logger, frame } = services
+  return openAdaptive(definition.sink, definition.settings, {
+    name: definition.name,
+    cluster: frame.identity,
+    kafka: services.kafka,
+    kafkaClusterId: services.kafkaClusterId,
+    clock: ports.clock,
+    hashing: ports.hashing,
+    logger,
+    disk: ports.disk,
+    fileAppends: services.fileAppends,
+    backends: ports.backends,
+    dialer: ports.sources.dialer,
+    local: {
+      scope: services.scopes.connector,
+      publisher: services.publisher,
+      messageBytesMax: services.messageBytesMax,
+      encode: frame.encode,
+    },
+    table: journal && { journal, schemasOf: (record) => schemasOf(services.schemas, definition, record) },
+    sql: (address, limits) => ports.sources.sqlWriter(address, limits),
+    http: (limits) => ports.sources.http(limits),
+  })
 }
 
 /** FNV-1a, cut to a small integer. */

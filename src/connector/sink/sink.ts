@@ -24,7 +24,7 @@ import type { MessageProperties } from '#contract/client/message-client'
 import type { PayloadType } from '#contract/record/payload'
 import type { RecordAuthor } from '#contract/record/record-author'
 import type { OutgoingMessage } from '#messaging'
-import type { RecordSchemas, TableServices } from './table-journal.ts'
+import type { RecordSchemas, TableJournal } from './table-journal.ts'
 
 /** Where a record was read, from which a rule or link derives its origin mark. */
 export interface InputPlace {
@@ -154,6 +154,12 @@ export interface LocalTopics {
   readonly publisher: number
   readonly messageBytesMax: number
   readonly encode: (properties: MessageProperties) => Buffer
+}
+
+export interface TableServices {
+  readonly journal: TableJournal
+  /** A string says why they are unavailable. */
+  schemasOf(record: SinkRecord): Promise<RecordSchemas | string>
 }
 
 /** The node services available to a sink. */

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // What the runtime gives a sink that writes a table: a durable record of its columns and of its open batch, and the schemas of records.
 import type { Candidates, CompiledSchema, MemberType } from '#schema'
-import type { SinkRecord } from './sink.ts'
 
 export interface TableColumn {
   readonly name: string
@@ -23,20 +22,14 @@ export interface TableJournal {
   /** Set if the batch that is being written was saved before, here or by an earlier owner. */
   readonly batch: BatchFiles | undefined
   /**
-   * Saves the batch that is being written, which begins with `first`, and resolves with its name. Until it is written, any owner of the
+   * Saves the batch that is being written, which begins with the record `firstId`, and resolves with its name. Until it is written, any owner of the
    * connector gets the same records as one batch. Undefined if this node no longer owns the connector.
    */
-  save(columns: readonly TableColumn[], files: BatchFiles, first: SinkRecord): Promise<string | undefined>
+  save(columns: readonly TableColumn[], files: BatchFiles, firstId: string): Promise<string | undefined>
 }
 
 export interface RecordSchemas {
   /** Equal for equal schemas. */
   readonly key: string
   readonly schemas: Candidates<CompiledSchema> | undefined
-}
-
-export interface TableServices {
-  readonly journal: TableJournal
-  /** A string says why they are unavailable. */
-  schemasOf(record: SinkRecord): Promise<RecordSchemas | string>
 }

@@ -117,7 +117,7 @@ export interface DiskSpaceDeps extends GarbageCompactorDeps {
   readonly runExclusive: <Result>(work: () => Promise<Result>) => Promise<Result>
   /** Bytes of the key-value store on the disk. */
   readonly tableBytes: () => number
-  readonly removeObsoleteFiles?: () => Promise<void>
+  readonly removeObsoleteFiles: () => Promise<void>
   /** The size of the records, and of the files, of all local queue logs. */
   readonly queueUsage: () => { readonly storedBytes: number; readonly fileBytes: number }
   /** Whether the log's other replicas allow this one to drop wanted messages. */
@@ -323,7 +323,7 @@ export class SpaceReclaimer {
     await unread().assess()
     const isFreed = await runExclusive(async () => {
       await this.#options.reclaimLog()
-      await this.#deps.removeObsoleteFiles?.()
+      await this.#deps.removeObsoleteFiles()
       for (const log of unread().takeCompactable(this.#isAtFloor)) await compact(log)
       const inlineLogs = [...this.#groups].flatMap(({ segments, purgers }) => (segments === undefined ? [...purgers.keys()] : []))
       await this.#garbage.run(inlineLogs, { freeBytes: this.#freeBytes, sizeBytes: this.#sizeBytes })

@@ -78,6 +78,9 @@ async function webhook({ scope }: Run): Promise<number> {
   return port
 }
 
+const PARQUET = { type: 'directory', format: 'parquet', batch_time: '200ms' }
+const SAMPLE_COLUMNS = { sensor: 'string', celsius: 'double', flow: 'long', hall: 'string', on: 'boolean', time: 'timestamp' }
+
 /** A connector that is resumed with a backlog. */
 const sink =
   (settingsOf: (run: Run) => Promise<object>): Prepare<Robustmq> =>
@@ -183,8 +186,15 @@ export const DATA: Suite = {
       'parquet',
       'message',
       [3000, 'messages'],
-      sink(async () => ({ type: 'directory', format: 'parquet', batch_time: '200ms' })),
+      sink(async () => PARQUET),
       { ...bareProgram('parquet'), isClusterWide: true },
+    ),
+    row(
+      'table',
+      'message',
+      [3000, 'messages'],
+      sink(async () => ({ ...PARQUET, format: 'table', time: '${payload.time}', columns: SAMPLE_COLUMNS })),
+      { baseline: { name: 'format=parquet', prepare: sink(async () => PARQUET) }, isClusterWide: true },
     ),
     row(
       'http-sink',

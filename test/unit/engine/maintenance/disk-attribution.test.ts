@@ -54,6 +54,7 @@ class Node {
         clock,
         logger: SILENT,
         runExclusive: (work) => work(),
+        removeObsoleteFiles: async () => {},
         unread: () => ({
           outlook: undefined,
           assess: async () => {},

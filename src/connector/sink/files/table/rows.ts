@@ -13,8 +13,8 @@ import { type Cell, cellOf } from './cell.ts'
 import type { TableColumns } from './columns.ts'
 
 export const DAY_MS = 86_400_000
-/** An earlier time comes from a clock that was never set. */
-const EARLIEST_MS = Date.UTC(2000, 0, 1)
+/** The start of the year 2000. An earlier time comes from a clock that was never set. */
+const EARLIEST_MS = 946_684_800_000
 
 export interface TableSettings {
   readonly columns?: Readonly<Record<string, MemberType>> | undefined

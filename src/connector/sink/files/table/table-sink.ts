@@ -7,8 +7,7 @@ import { Semaphore } from '#base/async/semaphore'
 import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { type Candidates, type CompiledSchema, frameIdOf } from '#schema'
-import type { Sink, SinkRecord, WriteOutcome } from '../../sink.ts'
-import type { TableServices } from '../../table-journal.ts'
+import type { Sink, SinkRecord, TableServices, WriteOutcome } from '../../sink.ts'
 import type { FileStore } from '../file-store.ts'
 import { TableColumns } from './columns.ts'
 import { DAY_MS, dayOf, type Row, RowBuilder, type TableSettings } from './rows.ts'
@@ -68,7 +67,7 @@ export class TableSink implements Sink {
     const indexes = await this.#buildRows(records, columns, days)
     if (typeof indexes === 'string') return indexes
     const rows = Math.max(records.length, earlier?.rows ?? 0)
-    const name = await journal.save(columns.all, { days: [...days.keys()], rows }, records[0] as SinkRecord)
+    const name = await journal.save(columns.all, { days: [...days.keys()], rows }, (records[0] as SinkRecord).id)
     if (name === undefined) return 'another node has taken over the connector'
     // With fewer rows than before, some of the inputs are gone from the log, and only the earlier files have them.
     return { records, name, columns: fileColumns(columns.all, indexes), remaining: days, keepsExisting: records.length < rows }
