@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Times everyday operations at two sizes, beside a peer or a baseline. test/bench/README.md describes the method.
 //
-//   npm run bench -- operations [--nodes 3] [--tenant] [--no-peers] [--seconds 0.5] [--profile DIRECTORY] [--executable FILE] [--smoke]
-//     [--list] [SUITE-OR-ROW ...]
+//   npm run bench -- operations [--nodes 3] [--tenant] [--no-peers] [--no-growth] [--seconds 0.5] [--profile DIRECTORY]
+//     [--executable FILE] [--smoke] [--list] [SUITE-OR-ROW ...]
 import { mkdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
@@ -25,6 +25,7 @@ const { values, positionals } = parseArgs({
     executable: { type: 'string' },
     tenant: flag,
     'no-peers': flag,
+    'no-growth': flag,
     smoke: flag,
     list: flag,
   },
@@ -37,7 +38,8 @@ const layout = {
   isProfiled: values.profile !== undefined,
   executable: values.executable && resolve(values.executable),
 }
-const hasPeers = !values['no-peers'] && layout.nodes === 1 && !values.tenant
+const isPlain = layout.nodes === 1 && !values.tenant
+const hasGrowth = !values['no-growth'] && !values.smoke
 
 const format = (value: number): string => value.toLocaleString('en', { maximumSignificantDigits: value < 1 ? 2 : 3 })
 const print = (...cells: readonly string[]): void => console.log(`| ${cells.join(' | ')} |`)
@@ -56,8 +58,13 @@ async function attempt(name: string, work: () => Promise<number>): Promise<numbe
 async function runSuite(scope: TestScope, { peer, config, rows }: Suite): Promise<void> {
   const node = await Robustmq.start(scope, layout, config?.(scope))
   const servers = new Map<Baseline['start'], Server | undefined>([[undefined, node]])
-  const compare = async ({ name, prepare, baseline = peer }: Operation, size: number, cost: number): Promise<readonly string[]> => {
-    if (baseline === undefined || !hasPeers) return ['', '']
+  const plain: Baseline = {
+    name: 'a plain node',
+    start: () => Robustmq.start(scope, { ...layout, nodes: 1, tenant: undefined, isProfiled: false }, config?.(scope)),
+  }
+  const compare = async ({ name, prepare, baseline: own = peer }: Operation, size: number, cost: number): Promise<readonly string[]> => {
+    const baseline = isPlain ? own : plain
+    if (baseline === undefined || values['no-peers']) return ['', '']
     if (!servers.has(baseline.start)) servers.set(baseline.start, await baseline.start?.(scope))
     const server = servers.get(baseline.start)
     if (server === undefined) return [`${baseline.name} is not installed`, '']
@@ -67,7 +74,7 @@ async function runSuite(scope: TestScope, { peer, config, rows }: Suite): Promis
     return other === undefined ? ['', ''] : [`${baseline.name} ${format(other)}`, format(cost / other)]
   }
   const smallCosts = new Map<Operation, number | undefined>()
-  for (const row of values.smoke ? [] : rows)
+  for (const row of hasGrowth ? rows : [])
     smallCosts.set(
       row,
       await attempt(row.name, () => measure(node, row.prepare, { size: row.size[0], warmUpMs: 1.5 * durationMs, durationMs })),
@@ -75,11 +82,12 @@ async function runSuite(scope: TestScope, { peer, config, rows }: Suite): Promis
   for (const row of rows) {
     const [count, counted] = row.size
     const [size, small] = [values.smoke ? Math.ceil(count / GROWTH) : count * GROWTH, smallCosts.get(row)]
-    if (small === undefined && !values.smoke) continue
+    if (small === undefined && hasGrowth) continue
     const profile = layout.isProfiled
       ? (work: () => Promise<unknown>) => node.profile(join(values.profile ?? '', row.name), work)
       : undefined
-    const cost = await attempt(row.name, () => measure(node, row.prepare, { size, warmUpMs: durationMs / 2, durationMs, profile }))
+    const warmUpMs = hasGrowth ? durationMs / 2 : 2 * durationMs
+    const cost = await attempt(row.name, () => measure(node, row.prepare, { size, warmUpMs, durationMs, profile }))
     if (cost === undefined) continue
     const growth = small === undefined ? '' : format(cost / small)
     print(
