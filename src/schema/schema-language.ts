@@ -20,7 +20,7 @@ export interface CompiledSchema extends PayloadSchema {
   readonly framed?: PayloadSchema
   /** Protobuf: reads the named message instead of the first. A string says why it cannot. */
   message?(name: string): CompiledSchema | string
-  /** Those of the values that `decode` returns. Empty unless they are objects. */
+  /** The top-level fields of a decoded value, with their types. Empty unless the schema describes an object. */
   members(): Members
 }
 

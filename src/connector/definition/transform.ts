@@ -64,7 +64,7 @@ async function decodeBySchema(catalog: SchemaCatalog, choice: string, record: Si
 
 const NO_SCHEMAS: RecordSchemas = { key: '', schemas: undefined }
 
-/** The schemas that describe an output: those of `decode`, or else of its topic. They do not describe an element of `each`. */
+/** An output's schema versions, from `decode` or else from its topic. An element of `each` has none. */
 export async function schemasOf(
   catalog: SchemaCatalog,
   { decode, elementsOf }: Pick<Expressions, 'elementsOf'> & { readonly decode: string | undefined },

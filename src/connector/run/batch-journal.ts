@@ -48,7 +48,7 @@ export class BatchJournal implements TableJournal {
   readonly #random: Pick<Random, 'range'>
   readonly #ends: () => Offsets
 
-  /** `ends` returns those of the batch that is being written. */
+  /** `ends` returns the end offsets of the batch in flight. */
   constructor(host: JournalHost, random: Pick<Random, 'range'>, ends: () => Offsets) {
     this.columns = host.saved?.columns ?? []
     this.batch = host.saved?.batch

@@ -78,7 +78,7 @@ export class RowBuilder {
     const json = stored.failure === undefined ? record.json : undefined
     const cells: Cell[] = []
     const rest = this.#fill(cells, json, record.fields)
-    // The time of a device is of use although an expression has failed.
+    // The device's time still applies if an expression has failed.
     const eventTime = this.#timeOf(record, errors)
     const error = errors.length === 0 ? null : [...new Set(errors)].join('; ')
     return { record: stored, eventTime, cells, rest, payload: json === undefined ? stored.payload : null, error }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Writes each batch as one Parquet file per day. The journal records the batch first, so whoever repeats it writes the same files (D-4700).
+// Writes each batch as one Parquet file per day. The journal records the batch first, so a retry or a new owner writes the same files (D-4700).
 //
 //   name := 'event_date=' day '/' name of the batch '.parquet'
 import { LoopShare } from '#base/async/loop-share'
@@ -113,7 +113,7 @@ export class TableSink implements Sink {
   }
 }
 
-/** The names are those of a new table. */
+/** Columns are named as in a new table. */
 export function previewRow(settings: TableSettings, record: SinkRecord, schemas: Candidates<CompiledSchema> | undefined): unknown {
   const columns = new TableColumns([])
   const builder = new RowBuilder(settings, columns, schemas)
