@@ -80,12 +80,7 @@ const DRIVERS: Readonly<Record<Protocol, Driver>> = {
       const wire = new RocketmqWireClient(scope, `127.0.0.1:${port}`)
       // A poll that times out may have leased messages, which then come later. The offsets give their order in the log.
       const offsets = new Map<string, number>()
-      // A read that misses the archive's deadline fails as retriable (D-2013), and a client then polls again.
-      const receive = () =>
-        wire.receive({ group: topic, topic, waitMs: 1_000 }, 32, 30_000).catch((error: Error) => {
-          if (!/have not arrived within \d+ ms; try again$/.test(error.message)) throw error
-          return []
-        })
+      const receive = () => wire.poll({ group: topic, topic, waitMs: 1_000 }, 32, 30_000)
       await until(async () => {
         for (const { body, systemProperties } of await receive()) offsets.set(String(body), Number(systemProperties.queueOffset))
         return acknowledged.every((value) => offsets.has(value))

@@ -113,6 +113,14 @@ export class RocketmqWireClient {
     return responses.flatMap(({ message }) => message ?? [])
   }
 
+  /** Like `receive`, but a read that misses an archive's deadline yields no messages. That failure is retriable (D-2013). */
+  async poll(...request: Parameters<RocketmqWireClient['receive']>): Promise<readonly Message[]> {
+    return this.receive(...request).catch((error: Error) => {
+      if (!/have not arrived within \d+ ms; try again$/.test(error.message)) throw error
+      return []
+    })
+  }
+
   ack({ group, topic }: Subscription, entry: MessageInit<AckMessageEntry>, headers?: Headers): Promise<Status> {
     return this.status(
       'AckMessage',

@@ -33,7 +33,7 @@ export function rocketmqGroup(ledger: Ledger, group: string, topic: string, sele
     sequencesOf: ({ source, sequence }) => (source === 'rocketmq' ? [sequence] : []),
   })
   const poll = async (client: RocketmqWireClient, headers: Headers): Promise<void> => {
-    const messages = await client.receive({ group, topic }, BATCH_SIZE, INVISIBLE_MS, headers)
+    const messages = await client.poll({ group, topic }, BATCH_SIZE, INVISIBLE_MS, headers)
     if (messages.length === 0) return
     for (const { body } of messages) inbox.receive(body)
     const entries = messages.map(({ systemProperties }) => systemProperties)
