@@ -28,7 +28,7 @@ const COUNT = z.number().int()
 const LAG_ESTIMATED = z
   .literal(true)
   .optional()
-  .describe('Present if the lag on a view was extrapolated, because it is too long to count, or if a log is unavailable.')
+  .describe('Present if a partition has no committed offset, a log is unavailable, or the lag on a view is too long to count.')
 
 const SUMMARY = z
   .object({
@@ -38,7 +38,7 @@ const SUMMARY = z
     protocolType: z.string().describe('"consumer", "connect", …; empty for a group that only has offsets.'),
     coordinator: COUNT.describe('The node that its members talk to.'),
     memberCount: COUNT,
-    topics: z.array(z.string()).describe('Topics with committed offsets.'),
+    topics: z.array(z.string()).describe('Topics with committed offsets or subscribed members.'),
     lag: COUNT.describe('Consumer lag, summed over all partitions.'),
     isLagEstimated: LAG_ESTIMATED,
   })

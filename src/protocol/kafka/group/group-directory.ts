@@ -12,7 +12,7 @@ export interface GroupSummary {
   readonly protocolType: string
   readonly coordinator: number
   readonly memberCount: number
-  /** Topics with committed offsets, sorted. */
+  /** Topics with committed offsets or subscribed members, sorted. */
   readonly topics: readonly string[]
   /** Consumer lag, summed over all partitions. */
   readonly lag: number
@@ -43,7 +43,7 @@ export interface GroupMember {
 export interface GroupOffset {
   readonly topic: string
   readonly partition: number
-  /** Undefined when nothing is committed; then `lag` and `committedAtMs` are too. */
+  /** Undefined when nothing is committed; then `committedAtMs` is too, and `lag` is an estimate. */
   readonly offset: number | undefined
   readonly committedAtMs: number | undefined
   readonly end: number
@@ -91,7 +91,7 @@ export interface CopiedOffsets {
 
 /** Single-group calls reject with notFound for an unknown group, and with a retriable code during coordinator failover. */
 export interface GroupDirectory {
-  /** `topic`: only the groups that have offsets of it. */
+  /** `topic`: only the groups that have offsets of it, or subscribe to it. */
   page(after: string | undefined, limit: number, topic?: string): Promise<GroupPage>
   /** The consumers with this client id, in all groups. */
   membershipsOf(clientId: string): Promise<{ readonly memberships: readonly Membership[]; readonly isComplete: boolean }>

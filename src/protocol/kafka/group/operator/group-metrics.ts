@@ -67,7 +67,8 @@ export class GroupMetrics implements Component {
     try {
       for (const group of this.#coordinator.groups.values()) {
         await this.#share.enter()
-        const byTopic = await calculator.lagByTopic(group)
+        // Some consumers never commit. A gauge cannot mark their lag as an estimate, and would keep an alert firing.
+        const byTopic = await calculator.lagByTopic(group, group.topicIds)
         const { lag, isLagEstimated } = sumOf([...byTopic.values()])
         backlogs.add({ name: group.id, messages: lag, isEstimate: isLagEstimated })
         for (const [topic, { lag: value }] of byTopic) lags.push({ labels: { group: group.id, topic }, value })

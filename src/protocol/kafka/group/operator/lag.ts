@@ -88,12 +88,12 @@ export class LagCalculator {
   }
 
   /**
-   * `positionsOf`, and the other partitions of a topic in which a consumer group has offsets. Those count from their start, as an estimate:
-   * a consumer with auto.offset.reset=latest skips what was there when it began.
+   * `positionsOf`, and a consumer group's partitions without an offset. They count from their start, as an estimate, because a consumer with
+   * auto.offset.reset=latest skips what was there when it began.
    */
   async lagsOf(group: LoadedGroup, topic: KafkaTopic): Promise<ReadonlyMap<number, Lag & Partial<GroupPosition>>> {
     const lags = new Map<number, Lag & Partial<GroupPosition>>(await this.positionsOf(group, topic))
-    if (group.members.type === 'share' || !group.offsets.topics.has(topic.id)) return lags
+    if (group.members.type === 'share') return lags
     for (const index of indexesOf(topic).filter((one) => !lags.has(one))) {
       const { lag } = await this.lagOf(topic, index, 0)
       if (lag > 0) lags.set(index, { lag, isLagEstimated: true })
@@ -101,10 +101,10 @@ export class LagCalculator {
     return lags
   }
 
-  /** By the name of each topic for which the group has offsets. */
-  async lagByTopic(group: LoadedGroup): Promise<ReadonlyMap<string, Lag>> {
+  /** By topic name. */
+  async lagByTopic(group: LoadedGroup, topicIds: Iterable<string>): Promise<ReadonlyMap<string, Lag>> {
     const lags = new Map<string, Lag>()
-    for (const id of group.topicIds) {
+    for (const id of topicIds) {
       const topic = this.#topics.byId(id)
       if (topic === undefined) continue
       const lag = sumOf([...(await this.lagsOf(group, topic)).values()])

@@ -64,7 +64,7 @@ export class LocalGroups {
     const { coordinator, topics } = this.#deps
     const isWhole = await coordinator.loadAll()
     const topicId = topics.byName(topic ?? '')?.id ?? ''
-    const all = [...coordinator.groups.values()].filter((group) => topic === undefined || group.topicIds.includes(topicId))
+    const all = [...coordinator.groups.values()].filter((group) => topic === undefined || this.#topicIdsOf(group).has(topicId))
     const following = all.filter(({ id }) => after === undefined || id > after).sort((one, other) => (one.id < other.id ? -1 : 1))
     const calculator = this.#newCalculator()
     const groups: GroupSummary[] = []
@@ -219,9 +219,15 @@ export class LocalGroups {
     })
   }
 
+  /** The topics in which the group has offsets, or to which its members subscribe. */
+  #topicIdsOf({ topicIds, members }: LoadedGroup): ReadonlySet<string> {
+    const subscribed = [...(members.subscribedTopics() ?? [])].flatMap((name) => this.#deps.topics.byName(name)?.id ?? [])
+    return new Set([...topicIds, ...subscribed])
+  }
+
   async #summaryOf(group: LoadedGroup, calculator: LagCalculator): Promise<GroupSummary> {
     const { state, type, protocolType, size } = group.members
-    const lags = await calculator.lagByTopic(group)
+    const lags = await calculator.lagByTopic(group, this.#topicIdsOf(group))
     return {
       name: group.id,
       state,
@@ -245,7 +251,7 @@ export class LocalGroups {
       }
     }
     const rows: GroupOffset[] = []
-    const ids = new Set(group.topicIds)
+    const ids = this.#topicIdsOf(group)
     for (const topic of topics.all().filter(({ id, name }) => ids.has(id) || owners.has(name))) {
       const positions = await calculator.lagsOf(group, topic)
       for (const [partition, ends] of (await calculator.endsOf(topic)).entries()) {

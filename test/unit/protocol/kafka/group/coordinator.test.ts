@@ -505,6 +505,8 @@ describe('an operator', () => {
       homeQueries: NO_HOMES,
     })
     const sender = await member(one)
+    const [uncommitted] = (await world.settle(groups.page(undefined, 1, 't'))).groups
+    assert.deepEqual([uncommitted?.topics, uncommitted?.lag, uncommitted?.isLagEstimated], [['t'], 4 * 90, true])
     await commit(one, 40, sender)
     const { lag, offsets } = await world.settle(groups.describe(JOIN.groupId))
     assert.deepEqual(
