@@ -74,7 +74,8 @@ export interface Binding<R extends Resource, Stored> {
   merge?(update: KeyOf<R> & Partial<ItemOf<R>>, current: Stored | undefined): Awaitable<ItemOf<R>>
   /** Creates or replaces an item that passed `check`. Changes nothing before `commit`, and refuses a change of an immutable field. */
   plan(item: ItemOf<R>, current: Stored | undefined, request: ChangeRequest<R>): Awaitable<ItemPlan<Stored>>
-  planDeletion(current: Stored, request: ChangeRequest<R>): Awaitable<ItemPlan<Stored>>
+  /** A resource file passes all items of this resource and tenant that it prunes, `current` included, as the same array in every call. */
+  planDeletion(current: Stored, request: ChangeRequest<R>, pruned?: readonly Stored[]): Awaitable<ItemPlan<Stored>>
   /** Plans all of a file's changes of an interdependent resource. */
   planAll?(
     edits: readonly Edit<R, Stored>[],

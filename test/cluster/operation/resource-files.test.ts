@@ -75,6 +75,16 @@ test('resource files', async (context) => {
     await ctl.done('diff -f f --prune', smaller)
   })
 
+  await context.test('pruning warns of a route that only the deletions together remove', async () => {
+    const orders = '[[queues]]\nname = "orders"\narguments.x-dead-letter-exchange = "amq.fanout"'
+    const queues = ['left', 'right'].map((name) => `[[queues]]\nname = "${name}"`)
+    const bindings = ['left', 'right'].map((name) => `[[bindings]]\nsource = "amq.fanout"\ndestination = "${name}"`)
+    await ctl.done('apply -f f', fileOf(orders, ...queues, ...bindings))
+    const warnings = async (...kept: readonly string[]) =>
+      (await ctl.run('diff -f f --prune', fileOf(orders, ...kept))).out.match(/the dead letters of queue 'orders'/g)?.length ?? 0
+    assert.deepEqual([await warnings(...queues, ...bindings.slice(1)), await warnings(...queues)], [0, 1])
+  })
+
   await context.test('a ban that has expired since the export is skipped', async () => {
     await ctl.done('diff -f f', fileOf(ban('old', 'until = 2020-01-01T00:00:00Z')))
   })

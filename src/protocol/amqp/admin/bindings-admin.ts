@@ -44,7 +44,7 @@ export const planBinding = ({ topology }: AdminDeps, declaration: BindingDeclara
 export const planUnbinding = (deps: AdminDeps, declaration: BindingDeclaration, connection?: ConnectionId): TopologyPlan => ({
   effects: () => {
     const binding = deps.topology.findBinding(declaration)
-    return binding === undefined ? [] : unroutedEffects(deps, declaration.vhost, binding)
+    return binding === undefined ? [] : unroutedEffects(deps, binding)
   },
   commit: (precondition) => deps.topology.unbind(declaration, connection, precondition),
 })
@@ -71,7 +71,10 @@ export const bindingRoutes = (deps: AdminDeps): readonly ApiRoute[] =>
       validateBinding(declaration, deps.topology.catalog.exchange(item.vhost, item.source))
       return planBinding(deps, declaration)
     },
-    planDeletion: (binding) => planUnbinding(deps, bindingDeclarationOf(binding)),
+    planDeletion: (binding, _, pruned) => ({
+      ...planUnbinding(deps, bindingDeclarationOf(binding)),
+      effects: () => unroutedEffects(deps, binding, pruned),
+    }),
   })
 
 /** The bindings to `queue` if it is given, or else from `source`, or else all. */

@@ -2,6 +2,7 @@
 // The messages that are lost with a queue, an exchange or a binding.
 
 import { must } from '#base/assert'
+import { groupBy } from '#base/collection/group-by'
 import type { Effect } from '#contract/change/effect'
 import { lossOf, type PreviewContext } from '#contract/http/preview'
 import { describeResource } from '../codec/amqp-error.ts'
@@ -40,9 +41,24 @@ export const delayedMessageEffects = ({ type, vhost, name }: Exchange): readonly
     ? lossOf('data-loss', `the messages that wait in ${describeResource('exchange', vhost, name)} are discarded when they are due`)
     : []
 
-/** The effects of deleting an object on the messages that are routed through it. */
-export async function unroutedEffects(deps: AdminDeps, vhost: string, deleted: TopologyObject): Promise<readonly Effect[]> {
-  const routes = new RoutePreview(deps, vhost, { deleted: [deleted] })
+/**
+ * The effects of deleting an object on the messages that are routed through it. Objects that are deleted `together` can remove a route that
+ * none of them removes alone, so they have one preview, which the first of them reports.
+ */
+export async function unroutedEffects(
+  deps: AdminDeps,
+  deleted: TopologyObject,
+  together: readonly TopologyObject[] = [deleted],
+): Promise<readonly Effect[]> {
+  if (deleted !== together[0]) return []
+  const effects: Effect[] = []
+  for (const [vhost, objects] of groupBy(together, (object) => (object.kind === 'binding' ? object.source : object).vhost))
+    effects.push(...(await lostRouteEffects(deps, vhost, objects)))
+  return effects
+}
+
+async function lostRouteEffects(deps: AdminDeps, vhost: string, deleted: readonly TopologyObject[]): Promise<readonly Effect[]> {
+  const routes = new RoutePreview(deps, vhost, { deleted })
   const sources: Queue[] = []
   await deps.share.each(deps.topology.catalog.queues(vhost).values(), (queue) => {
     if (queue.deadLetter?.isAtLeastOnce === false && routes.losesDeadLetters(queue, queue.deadLetter)) sources.push(queue)

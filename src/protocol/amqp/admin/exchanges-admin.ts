@@ -32,12 +32,17 @@ export const planExchange = (deps: AdminDeps, declaration: ExchangeDeclaration):
   },
 })
 
-export const planExchangeDeletion = (deps: AdminDeps, exchange: Exchange, ifUnused = false): TopologyPlan => ({
+export const planExchangeDeletion = (
+  deps: AdminDeps,
+  exchange: Exchange,
+  ifUnused = false,
+  together?: readonly Exchange[],
+): TopologyPlan => ({
   effects: () => {
     checkNotReserved('exchange', exchange.name)
     if (ifUnused && deps.topology.catalog.hasBindingsFrom(exchange))
       throw new AmqpError('PRECONDITION_FAILED', `exchange '${exchange.name}' is in use`)
-    return unroutedEffects(deps, exchange.vhost, exchange)
+    return unroutedEffects(deps, exchange, together)
   },
   commit: (precondition) => deps.topology.deleteExchange(exchange.vhost, exchange.name, ifUnused, precondition),
 })
@@ -60,7 +65,7 @@ export const exchangeRoutes = (deps: AdminDeps): readonly ApiRoute[] =>
       return itemOf(declaration)
     },
     plan: (item) => planExchange(deps, exchangeOf(item)),
-    planDeletion: (exchange, { options }) => planExchangeDeletion(deps, exchange, options.ifUnused),
+    planDeletion: (exchange, { options }, pruned) => planExchangeDeletion(deps, exchange, options.ifUnused, pruned),
   })
 
 export function* namedExchanges(deps: AdminDeps, only: string | undefined): Iterable<Exchange> {

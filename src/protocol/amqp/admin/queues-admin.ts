@@ -91,13 +91,14 @@ export const planQueueDeletion = (
   queue: Queue,
   conditions: DeleteConditions,
   connection?: ConnectionId,
+  together?: readonly Queue[],
 ): TopologyPlan => ({
   effects: async ({ estimate }) => {
     const [described, effects] = await Promise.all([estimate(describe(deps, queue)), queueDeletionEffects(deps, [queue], estimate)])
     const { ready = 0, consumers = 0 } = described?.stats ?? {}
     if (conditions.ifUnused && consumers > 0) throw new AmqpError('PRECONDITION_FAILED', `queue '${queue.name}' is in use`)
     if (conditions.ifEmpty && ready > 0) throw new AmqpError('PRECONDITION_FAILED', `queue '${queue.name}' is not empty`)
-    return [...effects, ...(await unroutedEffects(deps, queue.vhost, queue))]
+    return [...effects, ...(await unroutedEffects(deps, queue, together))]
   },
   commit: (precondition) => deps.topology.deleteQueue(queue.vhost, queue.name, conditions, connection, precondition),
 })
@@ -121,7 +122,8 @@ export function queueRoutes(deps: AdminDeps): () => readonly ApiRoute[] {
         checkField('body.arguments', () => topology.validateQueue(topology.withDefaultType(declaration)))
         return planQueue(deps, declaration)
       },
-      planDeletion: (queue, { options: { ifEmpty = false, ifUnused = false } }) => planQueueDeletion(deps, queue, { ifEmpty, ifUnused }),
+      planDeletion: (queue, { options: { ifEmpty = false, ifUnused = false } }, pruned) =>
+        planQueueDeletion(deps, queue, { ifEmpty, ifUnused }, undefined, pruned),
     })
 }
 

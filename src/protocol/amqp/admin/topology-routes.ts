@@ -26,7 +26,7 @@ interface TopologyBinding<R extends Resource, Stored> extends Omit<Binding<R, St
   /** From the catalog. */
   read(key: KeyOf<R>): Stored | undefined
   plan(item: ItemOf<R>, current: Stored | undefined, request: ChangeRequest<R>): TopologyPlan
-  planDeletion(current: Stored, request: ChangeRequest<R>): TopologyPlan
+  planDeletion(current: Stored, request: ChangeRequest<R>, pruned?: readonly Stored[]): TopologyPlan
 }
 
 export function topologyRoutes<R extends Resource, Stored>(
@@ -69,7 +69,7 @@ export function topologyRoutes<R extends Resource, Stored>(
         return read(key)
       }),
     plan: (item, current, request) => planOf(item, request, () => own.plan(item, current, request)),
-    planDeletion: (current, request) => planOf(own.itemOf(current), request, () => own.planDeletion(current, request)),
+    planDeletion: (current, request, pruned) => planOf(own.itemOf(current), request, () => own.planDeletion(current, request, pruned)),
   })
 }
 

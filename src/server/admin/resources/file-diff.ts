@@ -41,6 +41,8 @@ export interface Group {
   readonly items: Map<string, Fields>
   readonly changes: Map<string, Change>
   readonly stored: ReadonlyMap<string, StoredItem>
+  /** The stored form of the items that `changes` deletes. */
+  readonly pruned: unknown[]
 }
 
 export interface FileDiff {
@@ -153,7 +155,8 @@ class Differ {
     for (const resource of scope.resources.filter((one) => scope.has(one, tenant) && (prune !== undefined || entries.has(one)))) {
       const checker = await scope.open(resource, isNew ? DEFAULT_TENANT_NAME : tenant)
       const stored = isNew ? new Map() : await storedItems(scope, checker, share)
-      const group: Group = { resource, tenant, collection: isNew ? undefined : checker, items: new Map(), changes: new Map(), stored }
+      const collection = isNew ? undefined : checker
+      const group: Group = { resource, tenant, collection, items: new Map(), changes: new Map(), stored, pruned: [] }
       groups.set(resource, group)
       for (const slice of slicesOf(entries.get(resource) ?? [], CONCURRENCY)) {
         await share.enter()
@@ -164,8 +167,9 @@ class Differ {
       const id = scope.idOf(tenant)
       if (prune === undefined || id === undefined || resource.isNeverPruned) continue
       await share.each(group.stored, ([identity, before]) => {
-        if (!group.items.has(identity) && prune.owners.get(ownershipKey(id, resource, identity)) === prune.owner)
-          group.changes.set(identity, { index: undefined, identity, before, after: undefined, prerequisites: [] })
+        if (group.items.has(identity) || prune.owners.get(ownershipKey(id, resource, identity)) !== prune.owner) return
+        group.changes.set(identity, { index: undefined, identity, before, after: undefined, prerequisites: [] })
+        group.pruned.push(before.stored)
       })
     }
   }

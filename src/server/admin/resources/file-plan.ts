@@ -74,7 +74,7 @@ export async function planUnit(group: Group, collection: Collection, changes: re
     const plan = await binding.planAll(edits, request)
     return { effects: async (context) => (await plan.effects?.(context)) ?? [], commit: () => plan.commit() }
   }
-  const plan = await (item === undefined ? binding.planDeletion(current, request) : binding.plan(item, current, request))
+  const plan = await (item === undefined ? binding.planDeletion(current, request, group.pruned) : binding.plan(item, current, request))
   return { effects: async (context) => (await plan.effects?.(context)) ?? [], commit: () => plan.commit(precondition) }
 }
 
