@@ -14,7 +14,6 @@ import type { Chunk } from '../store/key-layout.ts'
 import type { StoredLog } from '../store/stored-log.ts'
 import type { RecordSet, StoredRecords, TopicReader } from '../store/stored-records.ts'
 import type { Tail, TailEntry } from '../tail.ts'
-import type { Topic } from '../topic/topic.ts'
 import type { TopicDictionary } from '../topic/topic-dictionary.ts'
 import { type AbortedIndex, filterBatch, withoutAborted } from '../transaction/aborted-index.ts'
 import type { ChunkSource } from './chunk-pages.ts'
@@ -33,6 +32,8 @@ const SINGLE_TOPICS = 2
 /** The maximum number of chunks, and of topics in them, that one read scans. */
 const CHUNKS_SCANNED_MAX = 512
 const CHUNK_TOPICS_SCANNED_MAX = 16_384
+/** A seek in one topic's index costs about as much as scanning this many topic ids of chunks. */
+const TOPIC_IDS_PER_SEEK = 1024
 /** The first page of a chunk scan, which is about what a session consumes at a time. */
 const CHUNKS_FIRST = 4
 /** The largest first page for a partition, whose consumers fetch 1 MiB at a time. */
@@ -304,26 +305,32 @@ export class CatchUpReader {
     const stored = must(this.#log.stored, 'a log in memory has nothing before its tail')
     const to = this.#log.tail.first
     const topics = await stored.dictionary.search.select(progress.filters, progress.at, TOPICS_MAX)
-    if (topics === undefined) return await this.#readChunks(progress, to, false)
+    if (topics === undefined) return await this.#readChunks(progress, to, topicMatcher(stored.dictionary, progress.filters))
     if (topics.length === 0) {
       this.#countPlan('nothing')
       progress.at = to
       return
     }
+    const ids = new Set(topics.map(({ id }) => id))
+    const wantedIdsOf = ({ topicIds }: Chunk): readonly number[] => topicIds.filter((id) => ids.has(id))
     // A raw read of one topic is a partition fetch. Every chunk matches, so a single scan finds all that are needed.
     if (asStored && progress.filters.exact.size === 1)
-      return await this.#readChunks(progress, to, false, this.#chunksFor(progress), stored.pages)
-    const chunk = this.#recent.at(progress.at) ?? (await stored.log.chunkAt(progress.at))
-    if (chunk !== undefined) this.#recent.add(chunk)
-    if (isDense(topics, chunk)) {
-      await this.#readChunks(progress, to, true)
-      return
+      return await this.#readChunks(progress, to, wantedIdsOf, { firstLimit: this.#chunksFor(progress) })
+    let chunk = this.#recent.at(progress.at) ?? (await stored.log.chunkAt(progress.at))
+    if (chunk !== undefined && ids.size > DENSE_TOPICS && wantedIdsOf(chunk).length === 0) {
+      // Seeking costs a scan per topic, so a short gap is crossed with one scan of the chunks.
+      const ahead = await stored.pages.chunks(chunk.end, to, gapChunksMax(ids.size, chunk))
+      chunk = ahead.find((next) => wantedIdsOf(next).length > 0) ?? ahead.at(-1) ?? chunk
+      progress.at = Math.max(progress.at, chunk.base)
     }
+    if (chunk !== undefined) this.#recent.add(chunk)
+    if (chunk !== undefined && ids.size > SINGLE_TOPICS && isDense(wantedIdsOf(chunk).length, chunk))
+      return await this.#readChunks(progress, to, wantedIdsOf, { whileDense: true })
     const before = { ...progress, batches: [...progress.batches] }
     await this.#readTopics(progress, stored.records.ofTopics(topics, chunk?.base ?? progress.at, to), to).catch((error: unknown) => {
       if (!isCorruptTable(error)) throw error
       // The chunks tell which runs exist, so only a reader of a run in the corrupt block has to wait.
-      return this.#readChunks(Object.assign(progress, before), to, false)
+      return this.#readChunks(Object.assign(progress, before), to, wantedIdsOf)
     })
   }
 
@@ -353,15 +360,19 @@ export class CatchUpReader {
   }
 
   /** Scans the chunks and reads those with a matching topic. `whileDense` stops after a page in which most chunks do not match. */
-  async #readChunks(progress: Progress, to: Position, whileDense: boolean, firstLimit = CHUNKS_FIRST, pages?: ChunkSource): Promise<void> {
+  async #readChunks(
+    progress: Progress,
+    to: Position,
+    wantedIdsOf: TopicMatcher,
+    { whileDense = false, firstLimit = CHUNKS_FIRST } = {},
+  ): Promise<void> {
     const stored = must(this.#log.stored, 'a log in memory has no chunks')
     this.#countPlan('chunks')
     const wanted: RecordQuery = { filters: progress.filters, from: progress.at, to }
     let from = this.#recent.at(progress.at)?.base ?? (await stored.log.chunkBaseAt(progress.at))
-    const wantedIdsOf = topicMatcher(stored.dictionary, progress.filters)
     let topicsScanned = 0
     for (let scanned = 0, limit = firstLimit; ; limit = Math.min(2 * limit, CHUNKS_SCANNED_MAX - scanned)) {
-      const chunks = await (pages ?? stored.log).chunks(from, to, limit)
+      const chunks = await stored.pages.chunks(from, to, limit)
       let wantedChunks = 0
       for (let at = 0; at < chunks.length; ) {
         const group: Chunk[] = []
@@ -434,8 +445,11 @@ export class CatchUpReader {
   }
 }
 
-/** Returns a function that selects the matching topics of a chunk. It looks up each topic once. */
-function topicMatcher(dictionary: TopicDictionary, filters: FilterSet): (chunk: Chunk) => Promise<readonly number[]> {
+/** Selects the matching topics of a chunk. */
+type TopicMatcher = (chunk: Chunk) => readonly number[] | Promise<readonly number[]>
+
+/** For filters with too many topics to list. It looks up each topic once. */
+function topicMatcher(dictionary: TopicDictionary, filters: FilterSet): TopicMatcher {
   const isWanted = new Map<number, boolean>()
   return async ({ topicIds }) => {
     if (filters.all) return topicIds
@@ -490,13 +504,11 @@ function bytesLeft({ bytes, bytesMax, records, recordsMax }: Progress): number {
 }
 
 /** Whether enough of a chunk's topics match that its neighbours probably match too. */
-function isDense(topics: readonly Topic[], chunk: Chunk | undefined): boolean {
-  if (chunk === undefined || topics.length <= SINGLE_TOPICS) return false
-  const ids = new Set(chunk.topicIds)
-  let count = 0
-  for (const topic of topics) if (ids.has(topic.id)) count++
-  return count > DENSE_TOPICS || 2 * count >= ids.size
-}
+const isDense = (matching: number, { topicIds }: Chunk): boolean => matching > DENSE_TOPICS || 2 * matching >= topicIds.length
+
+/** The chunks like this one that can be scanned for the cost of seeking in `topics` indexes. */
+const gapChunksMax = (topics: number, { topicIds }: Chunk): number =>
+  Math.min(CHUNKS_SCANNED_MAX, 4 * topics, Math.ceil((topics * TOPIC_IDS_PER_SEEK) / topicIds.length))
 
 /** Roughly the number of concurrent readers of a log. */
 const CHUNKS_MAX = 16

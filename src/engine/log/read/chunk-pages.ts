@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Caches the chunks ahead of consumers that read a partition in order. A scan of the store costs more than the fetch that it serves:
+// Caches the chunks ahead of consumers that read a log in order. A scan of the store costs more than the read that it serves:
 // its seek reads a block in every table, and a neighbouring block may hold a whole inline batch.
 import { partitionPoint } from '#base/collection/binary-search'
 import type { Position } from '#contract/client/engine-client'

@@ -172,7 +172,7 @@ for (const { storage, log: LOG } of STORED_LOGS) {
         recordsOf(batches).map(({ position }) => position),
         Array.from({ length: 1000 }, (_, at) => at + 1),
       )
-      assert.ok(scan.mock.callCount() < 2 * 25, `${scan.mock.callCount()} scans`)
+      assert.ok(scan.mock.callCount() < 10, `${scan.mock.callCount()} scans`)
     })
 
     test('D6: a topic without records after the cursor costs nothing', async () => {
