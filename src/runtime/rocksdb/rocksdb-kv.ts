@@ -113,6 +113,8 @@ export class RocksdbKv implements Kv {
   /** Set while the handle must not be used. Never rejects. */
   #reopening: Promise<void> | undefined
   #tableBytes = 0
+  /** The store's version when its directory last had no obsolete table. Every flush and compaction makes a new one. */
+  #cleanVersion: string | undefined
   #knownFlaw: string | undefined
   #compaction: Promise<void> | undefined
   #isProbing = false
@@ -275,14 +277,21 @@ export class RocksdbKv implements Kv {
    */
   async removeObsoleteFiles(): Promise<void> {
     const { space, bufferBytes = BUFFER_BYTES } = this.#options
+    const isOpen = (): boolean => this.#reopening === undefined && this.#closed === undefined
+    const property = (name: string): string => this.#handle.getProperty(`rocksdb.${name}`)
+    const count = (name: string): number => Number(property(`num-${name}`))
+    const version = isOpen() ? property('current-super-version-number') : undefined
+    if (version === undefined || version === this.#cleanVersion) return
     const files = await readdir(this.#directory).catch((error: Error) => Promise.reject(storeError(this.#directory, 'read', error)))
     const hasSpace = space === undefined || (await space.freeBytes()) > 2 * bufferBytes
-    if (!hasSpace || this.#reopening !== undefined || this.#closed !== undefined) return
-    const count = (name: string): number => Number(this.#handle.getProperty(`rocksdb.num-${name}`))
+    if (!hasSpace || !isOpen()) return
     // A running job has files that are not live yet, and an iterator keeps an older version.
     if (count('running-compactions') + count('running-flushes') > 0 || count('live-versions') > 1) return
     const liveCount = Array.from({ length: LEVELS }, (_, level) => count(`files-at-level${level}`)).reduce((sum, files) => sum + files)
-    if (files.filter((name) => name.endsWith('.sst')).length <= liveCount) return
+    if (files.filter((name) => /^\d+\.sst$/.test(name)).length <= liveCount) {
+      this.#cleanVersion = version
+      return
+    }
     const deletion = { key: PADDING_KEY, value: undefined }
     const padding = this.#writer.write([{ key: PADDING_KEY, value: Buffer.alloc(bufferBytes) }, deletion], false)
     // The write after the one that fills the memtable starts the flush.
@@ -353,6 +362,7 @@ export class RocksdbKv implements Kv {
     const { database, tables, chainNumber } = await openWhenSpace(this.#directory, this.#options, 0)
     this.#database = database
     this.#handle = database._db.db
+    this.#cleanVersion = undefined
     this.#tables = tables
     if (chainNumber < written) throw storeCorrupt(this.#directory, `writes after number ${chainNumber} were lost on a full disk`)
   }
