@@ -15,8 +15,8 @@ import { type Installation, PASSWORD, sleep } from './installation.ts'
 const REPLY_MS = 10_000
 /** A backlog has ended when nothing more arrives for this long. */
 const QUIET_MS = 400
-/** How long an empty backlog is watched, since a busy node can be late with the first message. */
-const EMPTY_MS = 4_000
+/** The same while expected messages are missing, since a busy node can be late with any of them. */
+const MISSING_MS = 4_000
 const POLL_MS = 50
 const V5 = { protocolVersion: 5 }
 const OFFSET_OUT_OF_RANGE = 1
@@ -88,9 +88,11 @@ export class MqttProbe {
   }
 
   /** Acknowledges nothing, so the session keeps its backlog. */
-  async readBacklog(): Promise<readonly string[]> {
-    for (let waitedMs = 0; waitedMs < EMPTY_MS && this.received.length === 0; waitedMs += POLL_MS) await sleep(this.#installation, POLL_MS)
-    for (let count = -1; count < this.received.length; await sleep(this.#installation, QUIET_MS)) count = this.received.length
+  async readBacklog(expectedCount = 1): Promise<readonly string[]> {
+    for (let quietMs = 0, count = 0; quietMs < (count < expectedCount ? MISSING_MS : QUIET_MS); count = this.received.length) {
+      await sleep(this.#installation, POLL_MS)
+      quietMs = this.received.length > count ? 0 : quietMs + POLL_MS
+    }
     return this.received
   }
 

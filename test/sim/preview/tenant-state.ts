@@ -24,6 +24,8 @@ export interface Holder {
 export class TenantState {
   readonly tenant: string | undefined
   readonly #installation: Installation
+  /** By client id, the size of the MQTT backlog that was read last. */
+  readonly #backlogSizes = new Map<string | undefined, number>()
   #markers = 0
 
   constructor(installation: Installation, tenant: string | undefined) {
@@ -163,7 +165,8 @@ export class TenantState {
   async #readMqtt(user: string, clientId: string | undefined): Promise<readonly string[] | undefined> {
     const client = await MqttProbe.connect(this.#installation, this.#login(user), clientId)
     const isReady = clientId !== undefined || (await client?.subscribe('state/#'))
-    const markers = isReady ? await client?.readBacklog() : undefined
+    const markers = isReady ? await client?.readBacklog(this.#backlogSizes.get(clientId) || 1) : undefined
+    if (markers !== undefined) this.#backlogSizes.set(clientId, markers.length)
     client?.close()
     return markers
   }
