@@ -68,7 +68,7 @@ spec:
               app.kubernetes.io/component: node
       containers:
         - name: robustmq
-          image: "robustmq:0.4.0"
+          image: "robustmq:0.5.0"
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:

@@ -65,7 +65,7 @@ spec:
               app.kubernetes.io/component: engine
       containers:
         - name: robustmq
-          image: "robustmq:0.4.0"
+          image: "robustmq:0.5.0"
           securityContext:
             allowPrivilegeEscalation: false
             capabilities:

@@ -2,6 +2,7 @@
 // A node's $SYS topics: statistics and client events.
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { VERSION } from '#base/version'
 import type { IPublishPacket } from 'mqtt-packet'
 import { type ConnectOptions, RawClient } from '../raw-client.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
@@ -49,7 +50,7 @@ test("a new subscriber gets the current values, also under Mosquitto's names, an
   const watcher = await join(server, 'watcher')
   const values = await valuesNow(watcher, '$SYS/broker/#', 54)
   const expected: Record<string, string> = {
-    version: 'robustmq version 0.4.0',
+    version: `robustmq version ${VERSION}`,
     'clients/connected': '2',
     'clients/total': '2',
     'clients/maximum': '2',
