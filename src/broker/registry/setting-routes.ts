@@ -4,13 +4,13 @@
 import { type RegistryRequest, type RegistryResponse, type RegistryRoute, refusal } from '#contract/http/registry-route'
 import { unsupportedProtection } from '#contract/http/unsupported-protection'
 import type { SchemaRegistry } from '../schema/schema-registry.ts'
-import { ALL_SUBJECTS, type SchemaSetting } from '../schema/schema-setting.ts'
+import { ALL_SUBJECTS, type SchemaSetting, type SchemaSettings, type SubjectSettings, settingsOf } from '../schema/schema-setting.ts'
 import { CODES, confluentName, isSet, json, subjectNotFound, subjectOf } from './responses.ts'
 
 interface SettingField {
   readonly setting: SchemaSetting<string>
   /** The field name in PUT requests and responses. Other responses use `shownAs`, if it is set. */
-  readonly name: string
+  readonly name: keyof SubjectSettings
   readonly shownAs?: string
 }
 
@@ -28,7 +28,7 @@ interface SettingForm {
 
 export function settingRoutes(registry: SchemaRegistry): readonly RegistryRoute[] {
   return [
-    ...routesOf({
+    ...routesOf(registry.settings, {
       path: '/config',
       fields: [
         { setting: registry.settings.compatibility, name: 'compatibility', shownAs: 'compatibilityLevel' },
@@ -47,7 +47,7 @@ export function settingRoutes(registry: SchemaRegistry): readonly RegistryRoute[
         return undefined
       },
     }),
-    ...routesOf({
+    ...routesOf(registry.settings, {
       path: '/mode',
       fields: [{ setting: registry.settings.mode, name: 'mode' }],
       ...{ invalidCode: CODES.invalidMode, notSetCode: CODES.modeNotSet },
@@ -76,7 +76,15 @@ function protectionsIn(body: unknown): readonly string[] {
 
 const shownValue = (value: string): string | boolean => (value === 'true' || value === 'false' ? value === 'true' : confluentName(value))
 
-async function change(form: SettingForm, request: RegistryRequest): Promise<RegistryResponse> {
+/** Sets the given fields, and removes those without a value. Confluent's API has no conditional requests. */
+async function update(settings: SchemaSettings, subject: string, fields: readonly { name: string; value?: string }[]): Promise<void> {
+  const before = await settings.read(subject)
+  const values = new Map<string, unknown>(Object.entries(before))
+  for (const { name, value } of fields) values.set(name, value)
+  await settings.plan(subject, settingsOf([...values]), before).commit(() => {})
+}
+
+async function change(settings: SchemaSettings, form: SettingForm, request: RegistryRequest): Promise<RegistryResponse> {
   const subject = subjectOf(request)
   const body = (request.body ?? {}) as Readonly<Record<string, unknown>>
   const sent = form.fields.filter(({ name }) => (body[name] ?? '') !== '')
@@ -94,11 +102,11 @@ async function change(form: SettingForm, request: RegistryRequest): Promise<Regi
     changes.push({ setting, name, value })
   }
   // Storing a confirmation would exempt the subject from later changes of the global level.
-  if (!request.isRestricted) for (const { setting, value } of changes) await setting.set(subject, value)
+  if (!request.isRestricted) await update(settings, subject, changes)
   return json(Object.fromEntries(changes.map(({ name, value }) => [name, shownValue(value)])))
 }
 
-function routesOf(form: SettingForm): readonly RegistryRoute[] {
+function routesOf(settings: SchemaSettings, form: SettingForm): readonly RegistryRoute[] {
   const { fields } = form
   const isUnset = (subject: string): boolean =>
     subject !== ALL_SUBJECTS && fields.every(({ setting }) => setting.own(subject) === undefined)
@@ -118,12 +126,12 @@ function routesOf(form: SettingForm): readonly RegistryRoute[] {
     const obstacle = form.obstacleOf(request)
     if (obstacle !== undefined) return refusal(CODES.notPermitted, obstacle)
     const before = current(subject)
-    for (const { setting } of fields) await setting.set(subject, undefined)
+    await update(settings, subject, fields)
     return before
   }
   return [form.path, `${form.path}/:subject`].flatMap((path): readonly RegistryRoute[] => [
     { method: 'get', path, action: 'read', handle: show },
-    { method: 'put', path, action: path === form.path ? 'administer' : form.action, handle: (request) => change(form, request) },
+    { method: 'put', path, action: path === form.path ? 'administer' : form.action, handle: (request) => change(settings, form, request) },
     { method: 'delete', path, action: 'administer', handle: remove },
   ])
 }

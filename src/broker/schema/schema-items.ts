@@ -149,8 +149,9 @@ export class SchemaItems {
     return {
       commit: async (precondition) => {
         await this.#run(writes, name, current, precondition)
-        const before = current?.settings ?? {}
-        await registry.settings.replace(name, before, settings, (stored) => precondition(withSettings(name, current?.versions, stored)))
+        await registry.settings
+          .plan(name, settings, current?.settings)
+          .commit((stored = {}) => precondition(withSettings(name, current?.versions, stored)))
       },
     }
   }

@@ -3,6 +3,7 @@
 import { PlatformError } from '#base/error'
 import { ERROR_CODES } from '#base/error-code'
 import type { ClusterTable, ClusterTables } from '#contract/client/cluster/cluster-table'
+import type { ItemPlan } from '#contract/resource/binding'
 import type { ItemOf } from '#contract/resource/resource'
 import { COMPATIBILITIES, MODES, POLICIES, type SCHEMA_REGISTRY } from '#contract/resource/schemas'
 
@@ -104,15 +105,19 @@ export class SchemaSettings {
     return settingsOf(await Promise.all(this.#byField.map(async ([field, setting]) => [field, await setting.read(subject)] as const)))
   }
 
-  /** Writes the settings that differ, each by compare-and-set. `verify` sees `before` with the value that a write replaces. */
-  async replace(
-    subject: string,
-    before: SubjectSettings,
-    after: SubjectSettings,
-    verify: (stored: SubjectSettings) => void,
-  ): Promise<void> {
-    for (const [field, setting] of this.#byField.filter(([name]) => before[name] !== after[name]))
-      await setting.set(subject, after[field]?.toString(), (value) => verify(settingsOf(Object.entries({ ...before, [field]: value }))))
+  /**
+   * The admin API, resource files and the registry API all change settings through this. It writes those that differ, each by
+   * compare-and-set, and the precondition sees `before` with the value that a write replaces.
+   */
+  plan(subject: string, after: SubjectSettings, before: SubjectSettings = {}): ItemPlan<SubjectSettings> {
+    return {
+      commit: async (precondition) => {
+        for (const [field, setting] of this.#byField.filter(([name]) => before[name] !== after[name]))
+          await setting.set(subject, after[field]?.toString(), (value) =>
+            precondition(settingsOf(Object.entries({ ...before, [field]: value }))),
+          )
+      },
+    }
   }
 
   async clear(subject: string): Promise<void> {
@@ -120,7 +125,7 @@ export class SchemaSettings {
   }
 }
 
-const settingsOf = (values: readonly (readonly [field: string, value: unknown])[]): SubjectSettings =>
+export const settingsOf = (values: readonly (readonly [field: string, value: unknown])[]): SubjectSettings =>
   Object.fromEntries(
     values.flatMap(([field, value]) => (value === undefined ? [] : [[field, field === 'normalize' ? String(value) === 'true' : value]])),
   )

@@ -8,7 +8,7 @@ import { ERROR_CODES } from '#base/error-code'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { decodePayload, PAYLOAD_INPUT } from '#contract/http/payload-input'
 import { type ApiRoute, COUNT_PARAM, firstOf, plannedRoute, route, TIME, withField } from '#contract/http/route'
-import type { Binding, ItemPlan } from '#contract/resource/binding'
+import type { Binding } from '#contract/resource/binding'
 import { etagOf } from '#contract/resource/item'
 import { asQuery } from '#contract/resource/operation-fields'
 import { notFound, planChange, requireCondition, resourceRoutes } from '#contract/resource/resource-routes'
@@ -16,7 +16,7 @@ import { COMPATIBILITY, SCHEMA_REGISTRY, SCHEMA_STANDING, SCHEMA_TEXT, SCHEMA_TY
 import type { SchemaGuards } from './schema-guards.ts'
 import { itemOf, SchemaItems, type StoredSubject } from './schema-items.ts'
 import type { SchemaRegistry, Subject } from './schema-registry.ts'
-import { ALL_SUBJECTS, type SchemaSettings, type SubjectSettings } from './schema-setting.ts'
+import { ALL_SUBJECTS, type SchemaSettings } from './schema-setting.ts'
 import type { SchemaVersion } from './schema-versions.ts'
 
 const NEW_NAME = z
@@ -89,16 +89,13 @@ export function schemaRoutes(registry: SchemaRegistry, guards: SchemaGuards, sha
 function registrySettingRoutes(settings: SchemaSettings): readonly ApiRoute[] {
   const find = () => settings.read(ALL_SUBJECTS)
   const all = async () => [await find()].filter((own) => Object.keys(own).length > 0)
-  const plan = (item: SubjectSettings, current: SubjectSettings = {}): ItemPlan<SubjectSettings> => ({
-    commit: (precondition) => settings.replace(ALL_SUBJECTS, current, item, precondition),
-  })
   return resourceRoutes(SCHEMA_REGISTRY, {
     all,
     find,
     itemOf: (own) => own,
     list: async ({ limit }) => firstOf(await all(), limit, (own) => own),
-    plan,
-    planDeletion: (current) => plan({}, current),
+    plan: (item, current) => settings.plan(ALL_SUBJECTS, item, current),
+    planDeletion: (current) => settings.plan(ALL_SUBJECTS, {}, current),
   })
 }
 
