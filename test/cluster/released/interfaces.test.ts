@@ -21,7 +21,7 @@ type Names = readonly string[]
 const RELEASED = buildReleased(PREVIOUS_RELEASE, { withModules: true }).executable
 const HELP_PAGES = ['', 'pub', 'sub', 'bench', 'ctl cluster', 'import mosquitto', 'import emqx', 'import retained']
 
-/** The intended removals, each with all names that continue it, such as options and labels. CHANGELOG.md gives the replacements. */
+/** The intended removals, each with all names that continue it, such as options and labels. The upgrade page gives the replacements. */
 const REMOVED: Names = [
   ...['groups', 'logs', 'moves', 'node', 'rules', 'shared-groups'],
   ...['connectors', 'permissions', 'policies', 'topic-permissions', 'topic-settings'].map((noun) => `${noun} set`),

@@ -152,7 +152,7 @@ export const LIMITS = section(
       auto: true,
       reload: true,
       risk: DISK_RESERVE_RAISED,
-      text: 'Free space under data_path below which publishers are paused. Before that, the node deletes fully consumed messages, then the oldest; 0 turns both off. "auto": 1/8 of the disk or what a RocksDB compaction needs, at most 256MiB.',
+      text: 'Free space under data_path below which publishers are paused. Before that, the node deletes the messages that no durable reader needs; 0 turns both off. "auto": 1/8 of the disk or what a RocksDB compaction needs, at most 256MiB.',
     }),
     diskQueueMax: size({
       default: 'auto',
