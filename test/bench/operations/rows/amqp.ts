@@ -21,6 +21,9 @@ import { Counter } from '../clients/counter.ts'
 import { counting, once, type Prepare, type Round, type Run, row, type Suite, times, unique } from '../operation.ts'
 import { rabbitmq } from '../peers.ts'
 
+/** The class and the method of channel.flow. */
+const CHANNEL_FLOW = (20 << 16) | 20
+
 const DIRECT_REPLY = 'amq.rabbitmq.reply-to'
 
 /** Fills a queue before each round. */
@@ -296,6 +299,15 @@ export const AMQP_ROUTING: Suite = {
         await channel.prefetch(10)
         await channel.close()
       }
+    }),
+    topology('flow', 'call', async (channel) => async () => {
+      // amqplib has no public call for channel.flow.
+      const raw = channel as unknown as { rpc(method: number, fields: object, reply: number): Promise<{ active: boolean }> }
+      assert.ok((await raw.rpc(CHANNEL_FLOW, { active: true }, CHANNEL_FLOW + 1)).active)
+    }),
+    topology('update-secret', 'call', async (_, run) => {
+      const connection = await connect(run)
+      return () => connection.updateSecret(Buffer.from(run.server.login?.password ?? 'guest'), 'rotation')
     }),
     topology('redeclare', 'call', async (channel) => async () => assert.equal((await channel.assertQueue('other0')).queue, 'other0')),
     topology('consume-cancel', 'cycle', async (channel) => async () => (await consume(channel, 'other0')).cancel()),

@@ -13,6 +13,7 @@ import {
   ADD_PARTITIONS_TO_TXN,
   DESCRIBE_TRANSACTIONS,
   LIST_TRANSACTIONS,
+  WRITE_TXN_MARKERS,
 } from '../../../../src/protocol/kafka/transaction/transaction-api.ts'
 import { WireProducer } from '../../../cluster/kafka/wire-producer.ts'
 import { changed, compressed, sentBatch } from '../../../unit/protocol/kafka/record/sent-batch.ts'
@@ -224,6 +225,17 @@ export const KAFKA_RECORDS: Suite = {
         assert.equal(await producer.init(60_000), 0)
         const { transactions } = await ask(producer.wire, DESCRIBE_TRANSACTIONS, { transactionalIds: ['idle0'] })
         assert.equal(transactions[0]?.producerEpoch, producer.sender.producerEpoch)
+      })
+    }),
+    row('force-abort', 'transaction', [50, 'ids'], async (run) => {
+      await run.server.populate('transactional ids', run.size, (at) => transactional(run, `idle${at}`))
+      const { name, wire } = await createTopic(run)
+      const producer = await transactional(run, name, 'classic')
+      return once(async () => {
+        assert.equal(await producer.send(sample(0)), 0)
+        const marker = { ...producer.sender, isCommit: false, topics: [{ name, partitions: [0] }], coordinatorEpoch: 0 }
+        await ask(wire, WRITE_TXN_MARKERS, { markers: [marker] })
+        assert.equal(await producer.init(60_000), 0)
       })
     }),
     row('list-transactions', 'id', [50, 'ids'], async (run) => {
