@@ -1,13 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 // Timestamps as devices send them: RFC 3339, or a count since 1970 in some unit. No step goes through a double, which cannot hold nanoseconds.
+import * as z from 'zod'
 import { parseRfc3339 } from '#base/text/rfc3339'
 import { plainDecimal } from '#base/value/number'
 import { numberIn } from './scalar.ts'
-import type { Template } from './template.ts'
+import { TEMPLATE, type Template } from './template.ts'
 import { excerptOf } from './web-sink.ts'
 
-export const TIME_UNITS = ['s', 'ms', 'us', 'ns'] as const
+const TIME_UNITS = ['s', 'ms', 'us', 'ns'] as const
 export type TimeUnit = (typeof TIME_UNITS)[number]
+
+/** The settings `time` and `time_unit`. `subject` says what the time is to the sink. */
+export const timeSettings = (subject: string) => ({
+  time: TEMPLATE.optional().describe(`${subject}, as "\${payload.ts}": RFC 3339 or a Unix time. By default, when the message was stored.`),
+  time_unit: z.enum(TIME_UNITS).optional().describe('Unit of a Unix time in `time`. By default it is inferred from the number of digits.'),
+})
 
 /** Decimal places down to a nanosecond. */
 const SCALES: Readonly<Record<TimeUnit, number>> = { s: 9, ms: 6, us: 3, ns: 0 }

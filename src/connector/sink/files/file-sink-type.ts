@@ -3,10 +3,9 @@
 import * as z from 'zod'
 import { must } from '#base/assert'
 import { MEMBER_TYPES } from '#schema'
-import { TIME_UNITS, timeDefects } from '../device-time.ts'
+import { timeDefects, timeSettings } from '../device-time.ts'
 import { recordJson } from '../record-json.ts'
 import type { Sink, SinkServices, SinkType } from '../sink.ts'
-import { TEMPLATE } from '../template.ts'
 import type { FileStore } from './file-store.ts'
 import { fileContent, fileName } from './record-file.ts'
 import { COLUMNS_MAX } from './table/columns.ts'
@@ -22,10 +21,7 @@ export const FORMAT_SCHEMA = z.object({
     .refine((columns) => Object.keys(columns).length <= COLUMNS_MAX, `expected at most ${COLUMNS_MAX} columns`)
     .optional()
     .describe('Columns of a table besides those of the schema, for fields of `set` or payload members: { temp = "double" }.'),
-  time: TEMPLATE.optional().describe(
-    'The time that partitions a table, as "${payload.ts}": RFC 3339 or a Unix time. By default, when the message was stored.',
-  ),
-  time_unit: z.enum(TIME_UNITS).optional().describe('Unit of a Unix time in `time`. By default it is inferred from the number of digits.'),
+  ...timeSettings('The time that partitions a table'),
 })
 export type FormatSettings = z.output<typeof FORMAT_SCHEMA>
 

@@ -3,7 +3,7 @@
 // one with the same series and time.
 import * as z from 'zod'
 import type { HttpResponse } from '#base/port/http'
-import { TIME_UNITS } from '../device-time.ts'
+import { timeSettings } from '../device-time.ts'
 import { encodeEach } from '../record-error.ts'
 import { CA_CERTIFICATE, SERVER_NAME } from '../server.ts'
 import { DURATION, HTTP_URL } from '../setting.ts'
@@ -26,10 +26,7 @@ const SCHEMA = z.strictObject({
   fields: NAMED.refine((fields) => Object.keys(fields).length > 0, 'expected at least one field')
     .describe('Fields of the point: { temp = "${payload.temp}" }. Numbers are floats; "${payload.count}i" is a 64-bit integer.')
     .meta({ examples: [{ temp: '${payload.temp}' }] }),
-  time: TEMPLATE.optional().describe(
-    'Timestamp of the point, as "${payload.ts}": RFC 3339 or a Unix time. By default, when the message was stored.',
-  ),
-  time_unit: z.enum(TIME_UNITS).optional().describe('Unit of a Unix time in `time`. By default it is inferred from the number of digits.'),
+  ...timeSettings('Timestamp of the point'),
   ca: CA_CERTIFICATE,
   server_name: SERVER_NAME,
   timeout: DURATION.prefault('10s').describe('Request timeout, after which the request is retried.'),
