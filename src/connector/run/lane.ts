@@ -99,12 +99,14 @@ export class Lane {
     const { records, bytes, keepsInputsWhole = false } = this.#limits
     let count = 0
     let size = 0
-    for (const { sizeBytes, origin, position } of this.#waiting) {
-      const last = this.#waiting[count - 1]
+    let last: StoredRecord | undefined
+    for (const record of this.#waiting) {
+      const { sizeBytes, origin, position } = record
       const isFull = count >= records || (count > 0 && size + sizeBytes > bytes)
       if (isFull && !(keepsInputsWhole && last?.origin === origin && last.position === position)) break
       size += sizeBytes
       count++
+      last = record
     }
     this.#waitingBytes -= size
     return this.#waiting.splice(0, count)
