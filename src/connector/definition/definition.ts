@@ -21,6 +21,7 @@ import { serverNameDefects } from '../sink/server.ts'
 import { DURATION } from '../sink/setting.ts'
 import type { SinkType } from '../sink/sink.ts'
 import { SINK_TYPES, sinkTypeOf } from '../sink/sink-types.ts'
+import { journalDefects } from '../sink/table-journal.ts'
 import { hasAuthorPlaceholder, hasPayloadPlaceholder, parseTemplate, TEMPLATE, type Template } from '../sink/template.ts'
 import type { MirrorType, SourceType } from '../source/source.ts'
 import { SOURCE_TYPES, sourceTypeOf } from '../source/source-types.ts'
@@ -233,10 +234,8 @@ export async function readDefinition(name: string, table: ConnectorTable, places
       : source !== undefined
         ? ({ ...common, source } as SourceDefinition | MirrorDefinition)
         : bridgeDefinition(common, table)
-  return {
-    ...definition,
-    defects: [...definition.defects, ...(kind.defects?.(settings, definition.filters) ?? [])].map((defect) => redact(defect)),
-  }
+  const ofType = [...(kind.defects?.(settings, definition.filters) ?? []), ...(writesTable(definition) ? journalDefects(table) : [])]
+  return { ...definition, defects: [...definition.defects, ...ofType].map((defect) => redact(defect)) }
 }
 
 function sinkDefinition(common: CommonDefinition, sink: SinkType, data: z.output<typeof SINK_SCHEMA>): SinkDefinition {

@@ -6,10 +6,7 @@ import type { Random } from '#base/port/random'
 import type { ConnectorTable } from '../definition/definition.ts'
 import type { Offsets } from '../link/cursor.ts'
 import { sinkTypeOf } from '../sink/sink-types.ts'
-import type { BatchFiles, TableColumn, TableJournal } from '../sink/table-journal.ts'
-
-/** The settings that decide which rows an input becomes, and their partitions. */
-const ROW_KEYS = ['filter', 'payload_type', 'decode', 'each', 'where', 'set', 'time_zone', 'format', 'columns', 'time', 'time_unit']
+import { type BatchFiles, ROW_KEYS, rowSettingsOf, type TableColumn, type TableJournal } from '../sink/table-journal.ts'
 
 export interface OpenBatch extends BatchFiles {
   readonly name: string
@@ -32,13 +29,11 @@ export interface JournalHost {
   readonly checkpoint: () => Promise<boolean>
 }
 
-const onlyKeys = (table: ConnectorTable, isKept: (key: string) => boolean): ConnectorTable =>
-  Object.fromEntries(Object.entries(table).filter(([key]) => isKept(key)))
-
 /** The definition under which an open batch is repeated: its own rows, to today's destination. Undefined if that takes no table. */
 export function tableForRepeat(table: ConnectorTable, batch: OpenBatch | undefined): ConnectorTable | undefined {
   if (batch === undefined || sinkTypeOf(String(table['type']))?.writesTable === undefined) return undefined
-  return { ...onlyKeys(table, (key) => !ROW_KEYS.includes(key) && key !== 'key'), ...batch.settings }
+  const destination = Object.entries(table).filter(([key]) => !ROW_KEYS.includes(key) && key !== 'key')
+  return { ...Object.fromEntries(destination), ...batch.settings }
 }
 
 export class BatchJournal implements TableJournal {
@@ -76,6 +71,6 @@ export class BatchJournal implements TableJournal {
   /** The name is random, because another connector, or this one after a restore, may begin a different batch with the same record. */
   #open(firstId: string): Omit<OpenBatch, keyof BatchFiles> {
     const suffix = this.#random.range(0, 2 ** 31).toString(16)
-    return { name: `${firstId}_${suffix}`, ends: this.#ends(), settings: onlyKeys(this.#host.table, (key) => ROW_KEYS.includes(key)) }
+    return { name: `${firstId}_${suffix}`, ends: this.#ends(), settings: rowSettingsOf(this.#host.table) }
   }
 }
