@@ -215,9 +215,10 @@ export class ConnectorSupervisor {
     this.#problem = undefined
     const found = await progress.read(key)
     if (found !== undefined && !this.#isFree(found.progress)) return
-    const saved = found?.progress.table
-    const repeated = tableForRepeat(table, saved?.batch)
+    const repeated = tableForRepeat(table, found?.progress.table?.batch)
     const definition = repeated === undefined ? current : await this.#read(repeated)
+    // A log that this node does not know yet would count as deleted: a repeat would lack its rows, and its offset would be forgotten.
+    if (writesTable(definition)) await this.#deps.store.confirm([])
     const incarnation = this.#deps.incarnation()
     const { remoteFilters } = definition
     const before = found?.progress ?? (await initialProgress(this.#deps, definition))
@@ -230,7 +231,7 @@ export class ConnectorSupervisor {
       ...edited,
       owner: incarnation,
       remoteFilters,
-      table: repeated === undefined ? saved && { columns: saved.columns } : saved,
+      table: repeated === undefined ? edited.table && { columns: edited.table.columns } : edited.table,
     }
     const askedAtMs = this.#nowMs()
     const revision = await progress.save(key, found?.revision ?? 0, next, incarnation)

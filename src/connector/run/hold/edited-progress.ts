@@ -54,7 +54,15 @@ export async function withFilters(deps: EditDeps, before: Progress, definition: 
   const isSame = before.link === undefined && before.isSource !== true && before.filters.join('\0') === filters.join('\0')
   const { places, catchUp } = isSame ? before : await offsetsAfterEdit(deps, before, definition, generation)
   const held = await holdRemoved(deps, name, before, filters)
-  return { ...edited, ...held, catchUp, places: isAuditFilter(filters) ? await withinAudit(deps.audit, places) : places }
+  const adapted = { ...edited, ...held, catchUp, places }
+  return isAuditFilter(filters) ? await withAuditOffsets(deps.audit, adapted) : adapted
+}
+
+/** An open batch must not wait for entries that a recovery has lost, nor take those that reuse their positions. */
+async function withAuditOffsets(audit: AuditFeed, progress: Progress): Promise<Progress> {
+  const { places, table } = progress
+  const batch = table?.batch && { ...table.batch, ends: await withinAudit(audit, table.batch.ends) }
+  return { ...progress, places: await withinAudit(audit, places), table: table && { ...table, batch } }
 }
 
 /** The logs that the earlier filters matched keep their backlog. Those that only the new filters match start at their end. */
