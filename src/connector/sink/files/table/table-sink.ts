@@ -4,6 +4,7 @@
 //   name := 'event_date=' day '/' name of the batch '.parquet'
 import { LoopShare } from '#base/async/loop-share'
 import { Semaphore } from '#base/async/semaphore'
+import { isPlatformError, messageOf } from '#base/error'
 import type { Clock } from '#base/port/clock'
 import { formatRfc3339 } from '#base/text/rfc3339'
 import { type Candidates, type CompiledSchema, frameIdOf } from '#schema'
@@ -36,6 +37,7 @@ export class TableSink implements Sink {
   readonly #share: LoopShare
   /** Kept for the retry after a failure. */
   #upload: Upload | undefined
+  #isClosed = false
 
   constructor(store: FileStore, settings: TableSettings, clock: Clock, services: TableServices) {
     this.#store = store
@@ -45,16 +47,27 @@ export class TableSink implements Sink {
   }
 
   async write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
+    try {
+      return await this.#write(records)
+    } catch (error) {
+      if (isPlatformError(error)) throw error
+      // The runtime would bisect the batch after an encoder's error, and the second half would repeat rows of files that are stored.
+      return { kind: 'retry', reason: messageOf(error) }
+    }
+  }
+
+  close(): Promise<void> {
+    this.#isClosed = true
+    return this.#store.close()
+  }
+
+  async #write(records: readonly SinkRecord[]): Promise<WriteOutcome> {
     const upload = this.#upload?.records === records ? this.#upload : await this.#begin(records)
     if (typeof upload === 'string') return { kind: 'retry', reason: upload }
     this.#upload = upload
     const outcome = await this.#put(upload)
     if (outcome.kind === 'done') this.#upload = undefined
     return outcome
-  }
-
-  close(): Promise<void> {
-    return this.#store.close()
   }
 
   /** A string says why the batch has to wait. */
@@ -96,19 +109,21 @@ export class TableSink implements Sink {
     return new Set([...bySchemas.values()].flatMap(({ indexes }) => indexes))
   }
 
-  /** Starts no upload after a failure, and waits for those in flight. */
+  /** Starts no upload after a failure or `close`, and waits for those in flight. */
   async #put({ name, columns, remaining, keepsExisting }: Upload): Promise<WriteOutcome> {
     const slots = new Semaphore(UPLOADS_MAX)
     let outcome: WriteOutcome = { kind: 'done' }
+    const errors: unknown[] = []
     const put = async (day: number, rows: readonly Row[]): Promise<void> => {
-      if (outcome.kind !== 'done') return
+      if (outcome.kind !== 'done' || errors.length > 0) return
       const content = await tableFile(columns, rows, this.#share)
-      const stored = await this.#store.put({ name: `${folderOf(day)}/${name}.parquet`, content, keepsExisting })
+      const file = { name: `${folderOf(day)}/${name}.parquet`, content, keepsExisting }
+      const stored: WriteOutcome = this.#isClosed ? { kind: 'stopped' } : await this.#store.put(file)
       if (stored.kind === 'done') remaining.delete(day)
       else outcome = stored
     }
-    const results = await Promise.allSettled(Array.from(remaining, ([day, rows]) => slots.run(() => put(day, rows))))
-    for (const result of results) if (result.status === 'rejected') throw result.reason
+    await Promise.all(Array.from(remaining, ([day, rows]) => slots.run(() => put(day, rows).catch((error) => errors.push(error)))))
+    if (errors.length > 0) throw errors[0]
     return outcome
   }
 }
