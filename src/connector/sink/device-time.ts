@@ -22,6 +22,20 @@ const KNOWN_SCALES = Object.values(SCALES)
 /** From September 2001 until 2286, a count of nanoseconds has 19 digits, so its length tells the unit of any count. */
 const NANOSECOND_DIGITS = 19
 
+/** The length of RFC 3339 with milliseconds, without its zone. */
+const MILLISECONDS_LENGTH = 23
+
+/** Milliseconds since 1970 for the usual forms, at a fraction of the cost of `epochNanoseconds`. Undefined leaves the value to that. */
+export function plainMilliseconds(value: unknown, unit?: TimeUnit): number | undefined {
+  if (typeof value === 'string') {
+    const zoneLength = value.endsWith('Z') || value.endsWith('z') ? 1 : '+00:00'.length
+    return value.length - zoneLength <= MILLISECONDS_LENGTH ? parseRfc3339(value) : undefined
+  }
+  if (typeof value !== 'number' || !Number.isInteger(value)) return undefined
+  if (value >= 1e9 && value < 1e10 && (unit ?? 's') === 's') return value * 1000
+  return value >= 1e12 && value < 1e13 && (unit ?? 'ms') === 'ms' ? value : undefined
+}
+
 /** Nanoseconds since 1970. Undefined for anything else than a timestamp, such as an uptime without `unit`. */
 export function epochNanoseconds(value: unknown, unit?: TimeUnit): bigint | undefined {
   const count = numberIn(value)

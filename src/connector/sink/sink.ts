@@ -67,6 +67,8 @@ export interface SinkRecord {
   readonly failure?: string | undefined
   /** The lazily parsed payload; undefined when it is not JSON. */
   readonly json: Value | undefined
+  /** Frees `json`, which is parsed again on demand. */
+  forgetJson?(): void
   /** With `each`: the parsed message that the element came from. */
   readonly whole?: Value | undefined
   /** Whether the payload is valid JSON. Computed in advance for large payloads only. */

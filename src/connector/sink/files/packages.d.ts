@@ -14,10 +14,19 @@ declare module 'hyparquet-writer' {
     getBuffer(): ArrayBuffer
   }
 
+  interface RowGroup {
+    readonly columns: readonly object[]
+    readonly num_rows: bigint
+    readonly total_byte_size: bigint
+    readonly total_compressed_size: bigint
+  }
+
   export class ParquetWriter {
+    readonly row_groups: RowGroup[]
+    num_rows: bigint
     constructor(options: { readonly writer: ByteWriter; readonly schema: readonly object[] })
     write(options: {
-      readonly columnData: readonly { readonly name: string; readonly data: readonly unknown[] }[]
+      readonly columnData: readonly { readonly name: string; readonly data: readonly unknown[]; readonly encoding?: 'PLAIN' }[]
       readonly rowGroupSize: number
     }): void
     finish(): void

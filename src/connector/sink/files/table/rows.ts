@@ -4,7 +4,7 @@ import { stringifyValue } from '#base/value/json'
 import { isValueObject, type Value } from '#base/value/value'
 import { isUnparsed } from '#contract/record/payload'
 import { type Candidates, type CompiledSchema, decodePayload, type MemberType } from '#schema'
-import { epochNanoseconds, expectedTime, type TimeUnit } from '../../device-time.ts'
+import { epochNanoseconds, expectedTime, plainMilliseconds, type TimeUnit } from '../../device-time.ts'
 import { RecordError, requireJson } from '../../record-error.ts'
 import type { SinkRecord } from '../../sink.ts'
 import { fillTemplate, type Template, textOf, valueAt } from '../../template.ts'
@@ -15,6 +15,9 @@ import type { TableColumns } from './columns.ts'
 export const DAY_MS = 86_400_000
 /** The start of the year 2000. An earlier time comes from a clock that was never set. */
 const EARLIEST_MS = 946_684_800_000
+
+/** An array that grows is copied, and gets spare capacity. In a wide table, most rows have few of the columns. */
+const PREALLOCATED_CELLS_MAX = 32
 
 export interface TableSettings {
   readonly columns?: Readonly<Record<string, MemberType>> | undefined
@@ -76,11 +79,13 @@ export class RowBuilder {
     const errors = stored.failure === undefined ? [] : [stored.failure]
     const record = errors.length > 0 ? stored : this.#withValue(stored, errors)
     const json = stored.failure === undefined ? record.json : undefined
-    const cells: Cell[] = []
+    const cells = new Array<Cell>(Math.min(this.#columns.all.length, PREALLOCATED_CELLS_MAX))
     const rest = this.#fill(cells, json, record.fields)
     // The device's time still applies if an expression has failed.
     const eventTime = this.#timeOf(record, errors)
     const error = errors.length === 0 ? null : [...new Set(errors)].join('; ')
+    // The connector's buffer does not account for parsed payloads.
+    stored.forgetJson?.()
     return { record: stored, eventTime, cells, rest, payload: json === undefined ? stored.payload : null, error }
   }
 
@@ -103,16 +108,15 @@ export class RowBuilder {
   /** Returns what no column holds. A field takes the column of a member of the same name. */
   #fill(cells: Cell[], json: Value | undefined, fields: SinkRecord['fields']): string | null {
     let rest: Map<string, unknown> | undefined
-    const keep = (name: string, value: unknown): void => {
-      rest ??= new Map()
-      if (rest.has(name)) keep(`${name}_`, value)
-      else rest.set(name, value)
-    }
+    const fieldNames = Object.keys(fields)
     if (isValueObject(json)) {
-      for (const name of Object.keys(json))
-        if ((Object.hasOwn(fields, name) && fields[name] !== undefined) || !this.#place(cells, name, json[name])) keep(name, json[name])
-    } else if (json !== undefined) keep('payload', json)
-    for (const [name, value] of Object.entries(fields)) if (value !== undefined && !this.#place(cells, name, value)) keep(name, value)
+      for (const name of Object.keys(json)) {
+        const isShadowed = fieldNames.length > 0 && Object.hasOwn(fields, name) && fields[name] !== undefined
+        if (isShadowed || !this.#place(cells, name, json[name])) rest = withMember(rest, name, json[name])
+      }
+    } else if (json !== undefined) rest = withMember(rest, 'payload', json)
+    for (const name of fieldNames)
+      if (fields[name] !== undefined && !this.#place(cells, name, fields[name])) rest = withMember(rest, name, fields[name])
     return rest === undefined ? null : stringifyValue(Object.fromEntries(rest))
   }
 
@@ -121,7 +125,7 @@ export class RowBuilder {
       const cell = cellOf(value, slot.type)
       if (cell === undefined) continue
       slot.index ??= this.#columns.indexOf(member, slot.type)
-      if (slot.index === undefined) return false
+      if (slot.index === undefined) continue
       cells[slot.index] = cell
       return true
     }
@@ -135,7 +139,8 @@ export class RowBuilder {
     if (time === undefined) return arrival
     const before = errors.length
     const value = attempt(() => evaluate(time, record), errors)
-    const microseconds = Number((epochNanoseconds(value, unit) ?? 0n) / 1000n)
+    const ms = plainMilliseconds(value, unit)
+    const microseconds = ms === undefined ? Number((epochNanoseconds(value, unit) ?? 0n) / 1000n) : ms * 1000
     if (microseconds >= EARLIEST_MS * 1000 && microseconds <= arrival + DAY_MS * 1000) return microseconds
     if (errors.length > before) return arrival
     const isTime = epochNanoseconds(value, unit) !== undefined
@@ -144,10 +149,16 @@ export class RowBuilder {
   }
 }
 
+/** A name that is taken gets underscores. */
+function withMember(rest: Map<string, unknown> | undefined, name: string, value: unknown): Map<string, unknown> {
+  return rest?.has(name) === true ? withMember(rest, `${name}_`, value) : (rest ?? new Map<string, unknown>()).set(name, value)
+}
+
 /** A lone placeholder keeps its type, which saves printing and parsing a number. */
 function evaluate(template: Template, record: SinkRecord): unknown {
-  const [place] = template.places
-  const isAlone = place !== undefined && template.texts.length === 2 && template.texts.every((text) => text === '')
+  const { places, texts } = template
+  const place = places[0]
+  const isAlone = place !== undefined && texts.length === 2 && texts[0] === '' && texts[1] === ''
   return isAlone ? valueAt(place, record) : fillTemplate(template, record, textOf)
 }
 

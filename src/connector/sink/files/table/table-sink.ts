@@ -90,8 +90,9 @@ export class TableSink implements Sink {
   async #buildRows(records: readonly SinkRecord[], columns: TableColumns, days: Map<number, Row[]>): Promise<ReadonlySet<number> | string> {
     const byTopic = new Map<string, RowBuilder>()
     const bySchemas = new Map<string, RowBuilder>()
-    for (const [at, record] of records.entries()) {
-      if (at % STEP_ROWS === 0) await this.#share.enter()
+    let count = 0
+    for (const record of records) {
+      if (count++ % STEP_ROWS === 0) await this.#share.enter()
       const frameId = frameIdOf((record.original ?? record).payload)
       const key = frameId === undefined ? record.topic : `${frameId}\0${record.topic}`
       let builder = byTopic.get(key)
@@ -138,6 +139,6 @@ export function previewRow(settings: TableSettings, record: SinkRecord, schemas:
 }
 
 function shown(cell: unknown, type: FileColumn['type']): unknown {
-  if (Buffer.isBuffer(cell)) return cell.toString('base64')
-  return type === 'timestamp' && typeof cell === 'bigint' ? formatRfc3339(Number(cell / 1000n)) : cell
+  if (Buffer.isBuffer(cell)) return cell.toString(type === 'bytes' ? 'base64' : 'utf8')
+  return type === 'timestamp' && cell !== null ? formatRfc3339(Number(BigInt(cell as bigint | number) / 1000n)) : cell
 }

@@ -38,3 +38,28 @@ it('a closed table starts no upload', async () => {
   const { files, sink } = open(BY_DAY, (): unknown => sink.close())
   assert.deepEqual([await sink.write(ONE_PER_DAY), files.length], [{ kind: 'stopped' }, 1])
 })
+
+async function rowsOf({ content }: StoredFile) {
+  const { parquetReadObjects } = await import('hyparquet')
+  return await parquetReadObjects({ file: new Uint8Array(content).buffer, utf8: false })
+}
+
+it('a file that is encoded in steps has every cell, and keeps the sign of zero', async () => {
+  const { files, sink } = open({ columns: { seq: 'long', temp: 'double', at: 'timestamp' } })
+  const times = ['2026-01-31T09:30:00.123Z', '9999-12-31T00:00:00.000Z']
+  const values = Array.from({ length: 17_000 }, (_, seq) => ({ seq, temp: seq % 2 === 0 ? -0 : 0, at: times[seq % 2]! }))
+  await sink.write(values.map((value) => recordOf('plant/1', value, { id: `c-0-${value.seq}` })))
+  const rows = await rowsOf(files[0]!)
+  assert.deepEqual(
+    rows.map(({ seq, temp, at, mqtt_id }) => [seq, temp, (at as Date).toISOString(), mqtt_id]),
+    values.map(({ seq, temp, at }) => [BigInt(seq), temp, at, `c-0-${seq}`]),
+  )
+})
+
+it('columns with odd names are read back', async () => {
+  const names = ['a.b', 'a b', 'constructor', 'température', '"', '0', ...Array.from({ length: 100 }, (_, at) => `c${at}`)]
+  const { files, sink } = open({ columns: Object.fromEntries(names.map((name) => [name, 'string'] as const)) })
+  await sink.write([recordOf('plant/1', Object.fromEntries(names.map((name) => [name, name])))])
+  const [row] = await rowsOf(files[0]!)
+  assert.deepEqual([...names.map((name) => row?.[name]), row?.['mqtt_rest']], [...names, null])
+})
