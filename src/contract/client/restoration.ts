@@ -4,6 +4,8 @@
 export interface Restoration {
   /** A trial copy runs no connector or link, changes nothing in any archive, and holds expiry (D-3705). */
   readonly isTrial: boolean
+  /** The time of a trial copy's data, beyond which its messages do not age. Undefined in any other cluster. */
+  readonly trialTimeMs: number | undefined
   /** The cluster changes no archive: it is a trial copy, or was restored without a flag and not yet resumed (D-3963). */
   readonly isReadOnly: boolean
   /** The names in archives of the clusters that this one was restored from, the oldest first. */

@@ -177,7 +177,12 @@ export class EngineService implements Component {
     this.#refusals = this.#createRefusalTracker()
     this.#partitionRegistry = new PartitionRegistry(ports.kv, (tenant) => this.#retention.of(tenant).resolver, this.#unread.runsOf)
     const listeners = this.#createListeners(cluster !== undefined)
-    const shares = createStripeDeps({ ...ports, logger }, options, meta, listeners.stored, this.#unpacker, cluster?.node)
+    const shares = createStripeDeps({ ...ports, logger }, options, meta, {
+      listener: listeners.stored,
+      unpacker: this.#unpacker,
+      node: cluster?.node,
+      requireCopyable: (log) => this.removals.requireCopyable(log),
+    })
     this.#metricsOf = (storage) => shares[storage].metrics
     const { table, create } = this.#createTable((log) => stripeDepsOf(shares, log, listeners.inMemory))
     this.#table = table
@@ -874,8 +879,8 @@ export class EngineService implements Component {
   #scheduleRetention(): void {
     if (this.#stopping) return
     this.#retentionTimer = this.#ports.clock.after(this.#retentionIntervalMs, () => {
-      // A trial copy keeps its messages for as long as it takes to copy them out.
-      const nowMs = this.#options.external?.restoration.isTrial === true ? 0 : expiryTime(this.#ports.clock)
+      // A trial copy keeps its messages for as long as it takes to copy them out. Its new replicas still remove what had expired before.
+      const nowMs = Math.min(this.#options.external?.restoration.trialTimeMs ?? Number.POSITIVE_INFINITY, expiryTime(this.#ports.clock))
       this.#memoryPartitions.retain(nowMs)
       this.#maintenance.retain(nowMs, this.archives).then(
         () => this.#scheduleRetention(),

@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // Creates the dependencies shared by all logs of a storage type.
 
-import type { NodeId } from '#base/port/peer-transport'
 import type { LogDescription, StorageType } from '#contract/client/engine-client'
 import { DEFAULT_TENANT, type TenantId } from '#contract/record/tenant'
 import { createEvictionCounter, createStripeMetrics } from '../engine-metrics.ts'
 import type { EngineMeta, EngineOptions, EnginePorts } from '../engine-options.ts'
 import { ChunkPageBudget } from '../log/read/chunk-pages.ts'
-import type { Unpacker } from '../log/read/unpacker.ts'
 import { TABLE_TYPES } from '../log/state/table-set.ts'
 import { CHUNK_SPAN_MS_MAX, ChunkBuilder, type ChunkWriter } from '../log/store/chunk-builder.ts'
 import { EntryCache } from '../log/store/entry-cache.ts'
@@ -29,14 +27,11 @@ const CHUNK_PAGES_BYTES = 4 * 1024 * 1024
 
 export type StripeDepsByType = Readonly<Record<StorageType, StripeDeps>>
 
-/** `node` is undefined on a standalone node. */
 export function createStripeDeps(
   ports: EnginePorts,
   { tailBytes, memoryBytes, topicCacheBytes, keepsRecords, reserve, lingerMs }: EngineOptions,
   meta: EngineMeta,
-  listener: CommitListener,
-  unpacker: Unpacker,
-  node: NodeId | undefined,
+  { listener, unpacker, node, requireCopyable }: Pick<StripeDeps, 'listener' | 'unpacker' | 'node' | 'requireCopyable'>,
 ): StripeDepsByType {
   const entryCache = new EntryCache(ENTRY_CACHE_BYTES)
   const pageBudget = new ChunkPageBudget(CHUNK_PAGES_BYTES)
@@ -61,6 +56,7 @@ export function createStripeDeps(
     reserve,
     tableTypes: TABLE_TYPES,
     tenant: DEFAULT_TENANT,
+    requireCopyable,
   })
   return {
     rocksdb: depsOf('rocksdb', tailBytes, new ChunkBuilder()),

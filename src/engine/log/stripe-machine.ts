@@ -93,6 +93,8 @@ export interface StripeDeps extends ChunkBuilders {
   readonly reserve: AppendReserve | undefined
   readonly tableTypes: TableTypes
   readonly tenant: TenantId
+  /** Throws notReady while a new replica must not copy the log's records. */
+  readonly requireCopyable: (log: LogId) => void
 }
 
 /** The components of a replica that writes to the store. */
@@ -130,6 +132,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   readonly #proposals: Proposals
   readonly #listener: CommitListener
   readonly #metrics: StripeMetrics
+  readonly #requireCopyable: StripeDeps['requireCopyable']
   readonly #tableSet: TableSet
   readonly #hash = new AppliedHash()
   #appliedIndex = 0
@@ -154,6 +157,7 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
     this.#proposals = proposals
     this.#listener = deps.listener
     this.#metrics = deps.metrics
+    this.#requireCopyable = deps.requireCopyable
     const isStored = storage !== 'memory' && deps.keepsRecords
     this.#tableSet = new TableSet(log, { node: deps.node, isStored }, deps.tableTypes)
     this.tables = this.#tableSet.byName
@@ -332,7 +336,9 @@ export class StripeMachine implements StateMachine, WriterSource, ReadableLog {
   async snapshot(to: NodeId): Promise<StateSnapshot> {
     const { log } = must(this.stored, 'a replica that leads has all records')
     await this.persist()
-    return await takeLogSnapshot(this.#kv, log, this.#tableSet, this.#contentFor(to))
+    const content = this.#contentFor(to)
+    if (content === 'everything' || content === 'segment') this.#requireCopyable(this.log)
+    return await takeLogSnapshot(this.#kv, log, this.#tableSet, content)
   }
 
   #contentFor(node: NodeId): SnapshotContent {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 // Retention and compaction write no Raft entries, so a restored recovery point has what they had removed since its bases. They run again
 // as of the point, and until then the reads of each tenant wait (D-3962).
+import { PlatformError } from '#base/error'
+import { ERROR_CODES } from '#base/error-code'
 import { type Clock, expiryTime } from '#base/port/clock'
 import type { LogId } from '#contract/client/engine-client'
 import type { TenantId } from '#contract/record/tenant'
@@ -53,9 +55,10 @@ export class RepeatedRemovals {
     return gate.opened
   }
 
-  /** Whether a new replica must wait, because it would copy removed records and serve them. */
-  delaysCopyOf(log: LogId): boolean {
-    return this.pendingFor(log) !== undefined && this.#deps.clock.monotonic() < this.#idleSinceMs + COPY_DELAY_MS_MAX
+  /** Throws notReady while a new replica must wait, because it would copy removed records and serve them. */
+  requireCopyable(log: LogId): void {
+    if (this.pendingFor(log) !== undefined && this.#deps.clock.monotonic() < this.#idleSinceMs + COPY_DELAY_MS_MAX)
+      throw new PlatformError(ERROR_CODES.notReady, `log ${log} is still being restored`)
   }
 
   /** Call once the engine has the tenant's settings and can ask its readers. Resolves with whether this has completed the last tenant. */

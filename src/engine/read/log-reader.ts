@@ -97,7 +97,7 @@ export class LogReader implements LogReads {
   async readAll(log: LogId, from: Position, bytesMax: number): Promise<ReadResult> {
     const machine = this.#stripeOf(log)?.machine
     if (machine === undefined) return { batches: [], next: from, atEnd: true, from }
-    if (this.#removals.delaysCopyOf(log)) throw new PlatformError(ERROR_CODES.notReady, `log ${log} is still being restored`)
+    this.#removals.requireCopyable(log)
     return await readForCopy(machine, from, bytesMax, async () => await this.#cluster?.requireCaughtUp([log]))
   }
 

@@ -45,6 +45,10 @@ export class RestorationTable implements Restoration {
     return this.row?.isTrial === true
   }
 
+  get trialTimeMs(): number | undefined {
+    return this.isTrial ? this.row?.takenAtMs : undefined
+  }
+
   get isReadOnly(): boolean {
     return this.isTrial || this.row?.areArchivesPaused === true
   }

@@ -140,7 +140,7 @@ export class ArchivingNode {
       clusterName: 'plant',
       random: new SimRandom(1),
       intakeEpochMs: EPOCH_MS,
-      restoration: { isTrial: false, isReadOnly: false, origins: [], watch: () => () => {} },
+      restoration: { isTrial: false, trialTimeMs: undefined, isReadOnly: false, origins: [], watch: () => () => {} },
       points: { kept: undefined, confirmKept: async () => undefined },
       cacheDisk: undefined,
       wholePacksBeforeMs: () => this.wholePacksBeforeMs,

@@ -83,6 +83,7 @@ export function standaloneStripe({ storage, ...options }: StandaloneStripeOption
     backlog: { bytesMax: 1 << 24, lingerMs: 20 },
     keepsRecords: options.keepsRecords ?? true,
     node: options.node,
+    requireCopyable: () => {},
     tableTypes: options.tableTypes ?? TABLE_TYPES,
     tenant: DEFAULT_TENANT,
     reserve: undefined,
