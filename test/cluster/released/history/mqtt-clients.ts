@@ -10,15 +10,20 @@ import { backlogOf, type Expectation, type Inbox, type Ledger, type Message } fr
 
 /** Long enough for the node to end first. */
 const DELAY_SECONDS = 2
+const SERVER_UNAVAILABLE = 0x88
 
 export interface Publication {
   readonly message: Message
   readonly qos: number
 }
 
+/** A member's first connection after a restore takes over each of its shared subscriptions, which can outlast the connect timeout. */
 async function connect({ mqtt, login }: MqttEndpoint, fields: ConnectFields = {}): Promise<Client> {
-  const client = await Client.open(mqtt)
-  const { reasonCode, sessionPresent } = await client.connect({ keepAliveSeconds: 0, ...login, ...fields })
+  const { client, reasonCode, sessionPresent } = await until(async () => {
+    const client = await Client.open(mqtt)
+    const { reasonCode, sessionPresent } = await client.connect({ keepAliveSeconds: 0, ...login, ...fields })
+    return reasonCode !== SERVER_UNAVAILABLE && { client, reasonCode, sessionPresent }
+  })
   assert.deepEqual({ reasonCode, sessionPresent }, { reasonCode: 0, sessionPresent: fields.cleanStart === false }, String(fields.clientId))
   return client
 }
