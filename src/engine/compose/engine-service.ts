@@ -177,12 +177,9 @@ export class EngineService implements Component {
     this.#refusals = this.#createRefusalTracker()
     this.#partitionRegistry = new PartitionRegistry(ports.kv, (tenant) => this.#retention.of(tenant).resolver, this.#unread.runsOf)
     const listeners = this.#createListeners(cluster !== undefined)
-    const shares = createStripeDeps({ ...ports, logger }, options, meta, {
-      listener: listeners.stored,
-      unpacker: this.#unpacker,
-      node: cluster?.node,
-      requireCopyable: (log) => this.removals.requireCopyable(log),
-    })
+    const requireCopyable = (log: LogId): void => this.removals.requireCopyable(log)
+    const host = { listener: listeners.stored, unpacker: this.#unpacker, node: cluster?.node, requireCopyable }
+    const shares = createStripeDeps({ ...ports, logger }, options, meta, host)
     this.#metricsOf = (storage) => shares[storage].metrics
     const { table, create } = this.#createTable((log) => stripeDepsOf(shares, log, listeners.inMemory))
     this.#table = table

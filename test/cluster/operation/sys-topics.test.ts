@@ -2,8 +2,8 @@
 // A node's $SYS topics: statistics and client events.
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { VERSION } from '#base/version'
 import type { IPublishPacket } from 'mqtt-packet'
+import { VERSION } from '#base/version'
 import { type ConnectOptions, RawClient } from '../raw-client.ts'
 import { ServerProcess, temporaryDirectory } from '../server-process.ts'
 

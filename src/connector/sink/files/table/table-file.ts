@@ -75,7 +75,7 @@ async function writeRowGroup(
   const [groupsBefore, rowsBefore] = [parquet.row_groups.length, parquet.num_rows]
   for (const slice of slicesOf(columns, Math.min(STEP.columns, Math.ceil(STEP.cells / rows.length)))) {
     await share.enter()
-    parquet.write({ columnData: slice.map((column) => sourceOf(column, rows)), rowGroupSize: rows.length })
+    await parquet.write({ columnData: slice.map((column) => sourceOf(column, rows)), rowGroupSize: rows.length })
   }
   const parts = parquet.row_groups.splice(groupsBefore)
   parquet.row_groups.push({
