@@ -315,7 +315,7 @@ export class CatchUpReader {
     const wantedIdsOf = ({ topicIds }: Chunk): readonly number[] => topicIds.filter((id) => ids.has(id))
     // A raw read of one topic is a partition fetch. Every chunk matches, so a single scan finds all that are needed.
     if (asStored && progress.filters.exact.size === 1)
-      return await this.#readChunks(progress, to, wantedIdsOf, { firstLimit: this.#chunksFor(progress) })
+      return await this.#readChunks(progress, to, wantedIdsOf, { firstLimit: this.#chunksFor(progress), readsAhead: true })
     let chunk = this.#recent.at(progress.at) ?? (await stored.log.chunkAt(progress.at))
     if (chunk !== undefined && ids.size > DENSE_TOPICS && wantedIdsOf(chunk).length === 0) {
       // Seeking costs a scan per topic, so a short gap is crossed with one scan of the chunks.
@@ -325,7 +325,7 @@ export class CatchUpReader {
     }
     if (chunk !== undefined) this.#recent.add(chunk)
     if (chunk !== undefined && ids.size > SINGLE_TOPICS && isDense(wantedIdsOf(chunk).length, chunk))
-      return await this.#readChunks(progress, to, wantedIdsOf, { whileDense: true })
+      return await this.#readChunks(progress, to, wantedIdsOf, { whileDense: true, readsAhead: true })
     const before = { ...progress, batches: [...progress.batches] }
     await this.#readTopics(progress, stored.records.ofTopics(topics, chunk?.base ?? progress.at, to), to).catch((error: unknown) => {
       if (!isCorruptTable(error)) throw error
@@ -364,7 +364,7 @@ export class CatchUpReader {
     progress: Progress,
     to: Position,
     wantedIdsOf: TopicMatcher,
-    { whileDense = false, firstLimit = CHUNKS_FIRST } = {},
+    { whileDense = false, firstLimit = CHUNKS_FIRST, readsAhead = false } = {},
   ): Promise<void> {
     const stored = must(this.#log.stored, 'a log in memory has no chunks')
     this.#countPlan('chunks')
@@ -372,7 +372,7 @@ export class CatchUpReader {
     let from = this.#recent.at(progress.at)?.base ?? (await stored.log.chunkBaseAt(progress.at))
     let topicsScanned = 0
     for (let scanned = 0, limit = firstLimit; ; limit = Math.min(2 * limit, CHUNKS_SCANNED_MAX - scanned)) {
-      const chunks = await stored.pages.chunks(from, to, limit)
+      const chunks = await (readsAhead ? stored.pages : stored.log).chunks(from, to, limit)
       let wantedChunks = 0
       for (let at = 0; at < chunks.length; ) {
         const group: Chunk[] = []
