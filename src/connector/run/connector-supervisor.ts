@@ -158,8 +158,11 @@ export class ConnectorSupervisor {
     this.#owned?.run.wake()
   }
 
-  /** Replays dead letters. Returns undefined unless the connector is a sink running on this node. */
+  /** Replays dead letters with the current settings. Returns undefined unless the connector is a sink running on this node. */
   async replay(id: string | undefined): Promise<number | undefined> {
+    // A pass that began before an edit does not apply it.
+    await this.#reconciling
+    if (this.#owned !== undefined && this.#isOutdated(this.#owned)) await this.reconcile()
     return await this.#owned?.run.replay?.(id)
   }
 

@@ -11,6 +11,7 @@ import {
   rewindProgress,
   type SavedProgress,
 } from '../../../../src/connector/run/progress-store.ts'
+import { SinkRun } from '../../../../src/connector/run/sink-run.ts'
 import { RemoteConnection } from '../../../../src/connector/source/mqtt/remote-connection.ts'
 import { createMetaNode } from '../../meta/meta-node.ts'
 
@@ -107,6 +108,16 @@ async function takeOver(table: Record<string, unknown>, progress: object | undef
 }
 
 const acquire = async (...args: Parameters<typeof takeOver>) => (await takeOver(...args)).places
+
+test('a replay uses an edit that no reconciliation has applied yet', async (t) => {
+  const store = { logs: () => [], confirm: async () => new Map() }
+  const { supervisor } = await takeOver(TABLE, undefined, { store }, 1)
+  const replayedWith: unknown[] = []
+  t.mock.method(SinkRun.prototype, 'replay', async () => replayedWith.push(supervisor.definition?.filters))
+  supervisor.set({ ...TABLE, filter: 'edited' })
+  await supervisor.replay(undefined)
+  assert.deepEqual(replayedWith, [['edited']])
+})
 
 test('a changed filter keeps the backlog of a log that was created during a pause', async () => {
   const logs = [{ id: 1 }, { id: 2 }, { id: 3, topic: 'more' }].map((log) => ({ ...log, storage: 'segment' }))
