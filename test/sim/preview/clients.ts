@@ -15,7 +15,7 @@ import { type Installation, PASSWORD, sleep } from './installation.ts'
 const REPLY_MS = 10_000
 /** A backlog has ended when nothing more arrives for this long. */
 const QUIET_MS = 400
-/** The same while expected messages are missing, since a busy node can be late with any of them. */
+/** The idle timeout while expected messages are missing, because a busy node can delay any message. */
 const MISSING_MS = 4_000
 const POLL_MS = 50
 const V5 = { protocolVersion: 5 }
